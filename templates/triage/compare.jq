@@ -50,7 +50,8 @@ def summarize_host($id; $reports):
   | .observations = $own + $remote
   | .reachable = any($remote[]; .etcd | IN(null, "none", "silent") | not);
 
-# Sorts the hosts with a known revision, best first. The raft index only breaks ties, and only if all tied hosts report one.
+# Sorts the hosts with a known revision, best first. The raft index only breaks ties, and only if all tied hosts report
+# one.
 def rank_hosts:
   map(select(.revision != null)) | group_by(-.revision)
   | map(all(.raftIndex != null) as $comparable | to_entries

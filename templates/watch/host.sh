@@ -75,7 +75,8 @@ check_api_certificates() {
   fi
   row=$(get_local_endpoint)
   read -r _ _ _ _ url _ <<<"${row}"
-  handshake=$(timeout 3 openssl s_client -connect "${url#https://}" -cert "${certificate}" -key "${key}" </dev/null 2>&1)
+  handshake=$(timeout 3 openssl s_client -connect "${url#https://}" -cert "${certificate}" -key "${key}" \
+    </dev/null 2>&1)
   if [[ "${handshake}" == *'-----END CERTIFICATE-----'* ]]; then
     check_expiry API api_certificate "${ca}" "${certificate}" <(printf '%s\n' "${handshake}")
   else

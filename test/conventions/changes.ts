@@ -92,7 +92,8 @@ export function unwrap(words: readonly string[]): readonly string[] {
   const isLimit = (word: string, index: number) =>
     index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
   if (/^(run|command|is_tar_archive_readable)$/u.test(name ?? '')) return unwrap(words.slice(1));
-  if (/^(is_successful|get_output_allowing_failure)$/u.test(name ?? '')) return unwrap(words.slice(2));
+  if (/^(is_successful|get_output_allowing_failure)$/u.test(name ?? ''))
+    return unwrap(words.slice(2));
   if (name === 'timeout' || name === 'with_timeout')
     return unwrap(words.slice(words.findIndex(isLimit) + 1));
   return words;

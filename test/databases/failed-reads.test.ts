@@ -111,7 +111,12 @@ test.for([
 
 test.for([
   ['is_certificate "$SELF"', 'openssl', 1, 'Unable to load certificate'],
-  ['is_certificate_valid_for "$SELF" 192.0.2.1', 'openssl', 1, 'IP 192.0.2.1 does NOT match certificate'],
+  [
+    'is_certificate_valid_for "$SELF" 192.0.2.1',
+    'openssl',
+    1,
+    'IP 192.0.2.1 does NOT match certificate',
+  ],
   ['has_interface_with_address 192.0.2.1', 'ip', 2, 'RTNETLINK answers: Network is unreachable'],
   ['has_support_for_options df', 'df', 1, 'df: unrecognized option: output=avail'],
 ] as const)('%s takes only the known message for a no', async ([question, program, status, no]) => {

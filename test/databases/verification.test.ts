@@ -216,7 +216,11 @@ test('a recovery host without its instance data is told how to rebuild it', {
 test('phase 4 does not record an unreadable database list as empty', async () => {
   const { cluster, call, read } = await startHost();
   cluster.overrides.set('GET /v1/databases', [500, '']);
-  expectExit(await call('start', 'record_preexisting_failures'), 75, 'could not list the databases');
+  expectExit(
+    await call('start', 'record_preexisting_failures'),
+    75,
+    'could not list the databases',
+  );
   expect(() => read('plan-recovery/run/failed-before')).toThrow('ENOENT');
 });
 

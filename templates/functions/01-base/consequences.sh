@@ -20,7 +20,8 @@ announce_planned_effect() {
   fi
 }
 
-# Calls announce_planned_effect for each line of a text. A line has the affected host or database, then the effect on it.
+# Calls announce_planned_effect for each line of a text. A line has the affected host or database, then the effect on
+# it.
 announce_planned_effects() {
   local consequences="$1"
   local subject outcome

@@ -35,4 +35,6 @@ is_certificate_valid_for() {
   [[ "${verdict}" == *'does match'* ]]
 }
 
-is_certificate_outdated() { has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"; }
+is_certificate_outdated() {
+  has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
+}

@@ -2,16 +2,16 @@
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
 # A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
 # of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of the etcd key
-# plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means that there
-# are no decisions.
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -46,9 +46,9 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is lost,
-# not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove it without a
-# replacement).
+# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
+# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
+# it without a replacement).
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -70,4 +70,6 @@ forget_lost_host_decision() {
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4; }
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}

@@ -180,7 +180,9 @@ begin_or_resume_recovery() {
   create_recovery_dir
 }
 
-is_recovery_dir_current() { has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned; }
+is_recovery_dir_current() {
+  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
 # superseded, so they can no longer be resumed or rolled back.

@@ -143,7 +143,8 @@ is_tar_archive_readable() {
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
+    <"${archive_head}" \
     || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
@@ -204,7 +205,8 @@ verify_archived_snapshot() {
 # status of the original failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
-  if ! is_backup_decodable "${file}" "${directory}" || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
+  if ! is_backup_decodable "${file}" "${directory}" \
+    || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"

@@ -65,7 +65,8 @@ require_mount_sources() {
   paths=$(list_stack_mounts "${stack}")
   directories=$(get_backup_metadata '.directories[]')
   while IFS= read -r path; do
-    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || find_file_locally_or_in_backup "${path}" >/dev/null; then
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] \
+      || find_file_locally_or_in_backup "${path}" >/dev/null; then
       continue
     elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
       continue
@@ -87,7 +88,8 @@ require_stack_env_matches_inventory() {
   require_ports_match_inventory 'the stack file' "${environment}" ''
 
   # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
-  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be passwords.
+  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be
+  # passwords.
   running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort

@@ -26,8 +26,8 @@ find_stack_source() {
   done <<<"${backups}"
 }
 
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until flag_recovery_in_progress, so that no
-# Control Plane starts before its data is in place.
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until flag_recovery_in_progress, so that
+# no Control Plane starts before its data is in place.
 create_swarm() {
   local node_state listing node
   local -a options
@@ -106,7 +106,8 @@ get_service_node_constraints() {
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
-  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi # in a new Swarm, every node is new
+  # In a new Swarm, every node is new.
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 

@@ -9,7 +9,9 @@ check_etcd_data_up_to_date() {
   local source="$1"
   local has_leader
   IS_DATA_CURRENT='no'
-  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker_file hold-promotions; then return 0; fi
+  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker_file hold-promotions; then
+    return 0
+  fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${source}:${has_leader}" == 'local:no' ]] || was_etcd_data_up_to_date; then IS_DATA_CURRENT='yes'; fi
 }

@@ -152,7 +152,8 @@ load_database() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   mkdir -p -- "${directory}" || return
-  get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json" || die_database_unreadable "${database}"
+  get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json" \
+    || die_database_unreadable "${database}"
   get_database "${database}" >"${directory}/database.json" \
     || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
   build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
@@ -182,8 +183,10 @@ require_valid_update() {
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
     "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}") || return
   if [[ -n "${down}" ]]; then
-    silent=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done | paste -sd ,) || return
-    if is_run_by_recover_sh; then fix="${fix/--also/--replace}"; fi # with --also, recover.sh would still wait for the host
+    silent=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done | paste -sd ,) \
+      || return
+    # With --also, recover.sh would still wait for the host.
+    if is_run_by_recover_sh; then fix="${fix/--also/--replace}"; fi
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there${silent:+. Only if it is permanently lost, ${fix} ${silent}}"
   fi

@@ -1,5 +1,5 @@
-# Reads a task's log and the result of get_node_copy_progress. Prints one line of progress: the task's latest step, how much
-# data each new node has received, and the lines of $amounts. The step is described only by its type of resource,
+# Reads a task's log and the result of get_node_copy_progress. Prints one line of progress: the task's latest step, how
+# much data each new node has received, and the lines of $amounts. The step is described only by its type of resource,
 # because the log's messages can quote pgBackRest command lines.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",

@@ -1,4 +1,5 @@
-# Runs changes to several databases or nodes in parallel, as background jobs. Read-only queries use query_each_in_parallel instead.
+# Runs changes to several databases or nodes in parallel, as background jobs. Read-only queries use
+# query_each_in_parallel instead.
 
 # Runs a function as a background job. The function's first argument must be the database or node that it works on. The
 # job has its own scratch directory, and its failure does not stop other jobs. The number of jobs is limited only in

@@ -1,5 +1,5 @@
-# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas, or whose
-# promotion is blocked by a hold. Its fields include:
+# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas,
+# or whose promotion is blocked by a hold. Its fields include:
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published

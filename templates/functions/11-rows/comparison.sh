@@ -9,8 +9,8 @@
 #   approved, source, is_accepting   the operator's decisions, which last for this `run` of the script
 #   used, closing_rule           the approval IDs that are used up, and the line of pg_hba.conf that closes a new copy
 
-# Sets NODE_SESSION_SETUP_SQL to the SQL that a row comparison first runs on each node, to define its temporary tables and
-# functions.
+# Sets NODE_SESSION_SETUP_SQL to the SQL that a row comparison first runs on each node, to define its temporary tables
+# and functions.
 build_node_session_setup_sql() {
   # Change: psql CREATE TEMP TABLE ... (in sessions of its own on each primary, even in a dry run)
   NODE_SESSION_SETUP_SQL="${SQL_PREPARE_SESSION}${SQL_DESCRIBE_TABLES}"
@@ -22,8 +22,8 @@ build_node_session_setup_sql() {
   NODE_SESSION_SETUP_SQL+="${SQL_DESCRIBE_KEYS}${SQL_LIST_WAL}${SQL_READ_WAL}"
 }
 
-# Runs SQL in a session that is connected to all nodes, and writes its result to a file. Only the first line of an error is
-# shown, because its details may quote a row.
+# Runs SQL in a session that is connected to all nodes, and writes its result to a file. Only the first line of an error
+# is shown, because its details may quote a row.
 run_row_comparison_sql() {
   local database="$1" prelude="$2" sql="$3" response_file="$4" seconds="$5"
   local request_file="${SCRATCH}/comparison.${database}.request.json"

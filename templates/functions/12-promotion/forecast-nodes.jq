@@ -1,7 +1,7 @@
 # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. The real decisions
-# are made by block_unsafe_promotions and jq_decide_hold. Reads the instances and Patroni's etcd keys, or an empty object if
-# they could not be read. $silent lists the hosts without a running Control Plane, and $off the client hosts whose
-# machine does not answer at all. Prints:
+# are made by block_unsafe_promotions and jq_decide_hold. Reads the instances and Patroni's etcd keys, or an empty
+# object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the client hosts
+# whose machine does not answer at all. Prints:
 #   lines            a line for each node: its name, and then the prediction
 #   promotes         whether phase 4 may promote a replica
 #   trusts_leaders   whether the prediction relies on the restored leader keys, which are wrong after a missed failover

@@ -70,8 +70,8 @@ move_dropped_instances_aside() {
   record_host_cleared_of_old_data "${HOST}"
 }
 
-# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside, or to
-# confirm in etcd that it has done so.
+# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside,
+# or to confirm in etcd that it has done so.
 check_pending_instance_cleanup() {
   local records
   records=$(read_etcd_database_state)

@@ -2,8 +2,8 @@
 # scripts expect the recovery ID that phase 4 writes to etcd, so that ID is written here instead.
 
 # Requires that the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
-# this also accepts a cluster that this plan has not restored. It then sets MUST_PUBLISH_RECOVERY_ID, which means that a recovery
-# ID still has to be written to etcd.
+# this also accepts a cluster that this plan has not restored. It then sets MUST_PUBLISH_RECOVERY_ID, which means that a
+# recovery ID still has to be written to etcd.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"

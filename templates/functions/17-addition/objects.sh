@@ -71,7 +71,8 @@ save_node_metadata() {
   get_database "${database}" >"${database_file}" || return
   can_query_database "${database_file}" || return 0
   name=$(jq -r .spec.database_name "${database_file}") || return
-  profiles=$(get_node_replication_metadata "${database}" "${database_file}" | add_schema_objects "${database}" "${name}" \
+  profiles=$(get_node_replication_metadata "${database}" "${database_file}" \
+    | add_schema_objects "${database}" "${name}" \
     | add_saved_metadata "${database}") || return
   is_true '.profiles != {}' <<<"${profiles}" || return
   gaps=$(jq_find_gaps -c <<<"${profiles}") || return

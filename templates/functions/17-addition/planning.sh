@@ -1,7 +1,7 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Requires that the instances whose data is missing here can be removed, and that an option names any database that would
-# be deleted.
+# Requires that the instances whose data is missing here can be removed, and that an option names any database that
+# would be deleted.
 # If this host has a new disk, the Control Plane still lists the instances that were on the old one, and rebuilds them
 # only after they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the
 # databases that have no node on any other host.

@@ -29,7 +29,8 @@ plan_database_restore() {
       "add --database ${database} --source-node NODE: ${candidates//,/ or }"
   fi
   plan_restore_attempts "${database}" "${node}"
-  head -n 1 -- "${directory}/attempts.json" | build_creation_request "${database}" "${node}" >"${directory}/creation.json"
+  head -n 1 -- "${directory}/attempts.json" \
+    | build_creation_request "${database}" "${node}" >"${directory}/creation.json"
   if [[ ! -s "${directory}/creation.json" ]]; then
     warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
 --database ${database} --source-node NODE: ${candidates//,/ or }"

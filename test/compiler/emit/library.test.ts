@@ -15,6 +15,8 @@ test('a jq file becomes a function that passes its arguments to jq', async () =>
 });
 
 test('a variable of an SQL file becomes a literal, whatever it contains', async () => {
-  const output = await runBash(`substitute_sql_parameters "name=it's a=b & \\\\1" <<<"SELECT :'name', :'names'"`);
+  const output = await runBash(
+    `substitute_sql_parameters "name=it's a=b & \\\\1" <<<"SELECT :'name', :'names'"`,
+  );
   expect(output).toBe("SELECT 'it''s a=b & \\1', :'names'\n");
 });

@@ -74,7 +74,10 @@ test('every shared function is shown once, and every link to one leads to a scri
 });
 
 test.each([
-  [/quorum, on the usual path/u, ['require_quorum_lost', 'revive_swarm', 'block_unsafe_promotions']],
+  [
+    /quorum, on the usual path/u,
+    ['require_quorum_lost', 'revive_swarm', 'block_unsafe_promotions'],
+  ],
   [/quorum, on other paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
   [/promotion, on the usual path/u, ['lift_promotion_holds']],
   [/row repair/u, ['change_nodes']],

@@ -157,7 +157,10 @@ const byHand = (path: string, change: (text: string) => string) => {
 test.each<readonly [string, () => string, string]>([
   [
     'a command',
-    () => byHand(first, (text) => text.replace('create_marker_file old-logins', 'create_marker_file other')),
+    () =>
+      byHand(first, (text) =>
+        text.replace('create_marker_file old-logins', 'create_marker_file other'),
+      ),
     `  command create_marker_file changed in 1 script: ${first}\n    - `,
   ],
   [

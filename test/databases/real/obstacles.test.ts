@@ -7,7 +7,8 @@ import { startSurvivors } from '../rows/survivors.ts';
 import { hasSpock, startNodes } from './nodes.ts';
 
 const locally = 'SET spock.enable_ddl_replication = off;';
-const rehearse = 'LIVE_KEYS=/databases/db1; check_nodes_can_be_rebuilt; echo "unrebuildable: $UNREBUILDABLE."';
+const rehearse =
+  'LIVE_KEYS=/databases/db1; check_nodes_can_be_rebuilt; echo "unrebuildable: $UNREBUILDABLE."';
 const films = `CREATE TABLE films (id int PRIMARY KEY, title text, upper text GENERATED ALWAYS AS (upper(title)) STORED);
   INSERT INTO films VALUES (1, 'a')`;
 

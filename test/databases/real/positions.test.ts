@@ -24,7 +24,10 @@ async function startWithReplica() {
   }
   async function promote() {
     cluster.etcd.set('/patroni/db1:n2/leader', idOf('n2'));
-    expectExit(await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`), 0);
+    expectExit(
+      await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`),
+      0,
+    );
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
     sql('n1b', 'SELECT pg_promote()');
   }

@@ -40,7 +40,10 @@ async function startWithLaggingReplica(
       "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'";
     await nodes.waitUntil('n1b', isIdle, 't');
     nodes.describe('n1b', 'n2');
-    expectExit(await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`), 0);
+    expectExit(
+      await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`),
+      0,
+    );
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
     sql('n1b', 'SELECT pg_promote()');
   }
@@ -256,7 +259,10 @@ test('a node whose primary was added after it can connect to itself again', asyn
     ]);
   expect(connect).toThrow('failed');
 
-  const result = await call('re-add-host-1', 'update_spock_local_dsns db1; update_spock_local_dsns db1');
+  const result = await call(
+    're-add-host-1',
+    'update_spock_local_dsns db1; update_spock_local_dsns db1',
+  );
   expectExit(result, 0);
   expect(result.output).not.toContain('WARNING');
   expect(getAddress()).toContain(
@@ -299,7 +305,10 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
   };
   await expect.poll(advanceAndSync, { timeout: 20_000 }).toMatch(/1$/u);
   expectExit(
-    await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true || echo refused`),
+    await call(
+      'promote',
+      `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true || echo refused`,
+    ),
     0,
     /Postgres synchronizes them.*refused/su,
   );

@@ -177,7 +177,10 @@ test('Spock 6 is refused by its version', async () => {
     'n1',
     `UPDATE pg_extension SET extname = 'spock', extversion = '6.0.0' WHERE extname = '${extension}'`,
   );
-  const result = await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1')} true || echo refused`);
+  const result = await call(
+    'promote',
+    `rename_slots_before_promotion db1:n1 ${idOf('n1')} true || echo refused`,
+  );
   expectExit(result, 0, /because it runs Spock 6.0.0.*refused/su);
   expect(sql('n1', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
 });

@@ -17,7 +17,10 @@ async function startCopy(state: 'closed' | 'open') {
 
 test('an open copy is repaired only on approval, and only in the rows that were shown', async () => {
   const site = await startCopy('open');
-  const addition = await site.call('re-add-host-1', 'complete_node db1 n2; repair_rows_of_copied_nodes db1 n2');
+  const addition = await site.call(
+    're-add-host-1',
+    'complete_node db1 n2; repair_rows_of_copied_nodes db1 n2',
+  );
   expectExit(addition, 75, 'needs your approval', /SELECT \* FROM ONLY public.orders/u);
   expect(site.rowsOf('n2', 'orders')).toBe('(1)');
 

@@ -385,7 +385,10 @@ test('a new copy loses the rows that it has more often than its source, and gets
   // n3 has lacked this row all along, which is no reason for the copy to lose it.
   for (const node of ['n1', 'n2'] as const)
     applyFrom('n3', node, 3, 'INSERT INTO events VALUES (1)');
-  const repair = await call('re-add-host-1', 'complete_node db1 n2; repair_rows_of_copied_nodes db1 n2');
+  const repair = await call(
+    're-add-host-1',
+    'complete_node db1 n2; repair_rows_of_copied_nodes db1 n2',
+  );
   expectExit(repair, 0, 'on n2 (1 update, 1 delete)', 'new copy of n1');
   const rows = tables.map((table) => `TABLE ${table} ORDER BY 1`).join(';');
   expect(sql('n2', rows)).toBe(sql('n1', rows));

@@ -38,5 +38,7 @@ renew_instance_certificate() {
   local directory="$1"
   local path="${directory}/certificates/postgres/server"
   # Change: write <instance directory>/certificates/postgres/server.crt... (signed for the new address)
-  if has_moved "${HOST}" && ! is_certificate_valid_for "${path}.crt" "${ADDRESS}"; then reissue_certificate "${path}"; fi
+  if has_moved "${HOST}" && ! is_certificate_valid_for "${path}.crt" "${ADDRESS}"; then
+    reissue_certificate "${path}"
+  fi
 }

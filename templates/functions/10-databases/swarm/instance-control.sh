@@ -49,7 +49,8 @@ read_wal() {
   local database image
   local mount="type=bind,\"source=${directory//\"/\"\"}\",target=/opt/pgedge/data,readonly" # a CSV record
   database=$(jq -r .database <<<"${instance}") || return
-  image=$(retry_once get_control_plane_etcd_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
+  image=$(retry_once get_control_plane_etcd_value "/resource_state/${database}" \
+    | jq -ner --argjson instance "${instance}" '
     input.state.resources
     | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') \
     || return 255 # pg_waldump never exits with 255, so the caller can tell this failure apart

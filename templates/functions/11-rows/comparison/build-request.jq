@@ -1,5 +1,6 @@
-# Builds the input of a row comparison (its "request"). Reads four values: the output of gather_row_divergence_evidence, the addresses of
-# the nodes, {NODE: SOURCE} for the nodes that are new copies, and the --approve IDs that have already been applied.
+# Builds the input of a row comparison (its "request"). Reads four values: the output of gather_row_divergence_evidence,
+# the addresses of the nodes, {NODE: SOURCE} for the nodes that are new copies, and the --approve IDs that have already
+# been applied.
 include "closing-rule";
 
 input | . as {$verdict} | input as $addresses | input as $copies | input as $used

@@ -1,5 +1,6 @@
 # Converts the output of "docker service inspect" to a stack file for $stack. It fails for services that use secrets or
-# configs, which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host network.
+# configs, which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host
+# network.
 def quote: tojson | split("$") | join("$$");
 def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
 def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
