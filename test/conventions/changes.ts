@@ -56,7 +56,7 @@ const harmless = [
   /^main: mktemp -d \/dev\/shm\//u,
   /^(lock_and_enter_data_dir|load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
-  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
+  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|save_placement_of_removed_hosts|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
   /^(edit_removal_record|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run

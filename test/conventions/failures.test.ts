@@ -60,8 +60,8 @@ test('no condition rests on jq -e', () => {
 test('a predicate aborts if it cannot tell, unless its caller asks again or then takes the careful way', () => {
   expect(listCallers(functions.flatMap(findFailuresAsAnswers))).toEqual([
     'has_foreign_swarm_certificate', // the wait for the Swarm asks again
-    'has_replacement_swarm_node', // the operator is sent to that machine, which knows
     'has_recovered_without', // the start guard lets a host boot while its peers are silent
+    'has_replacement_swarm_node', // the operator is sent to that machine, which knows
     'has_too_few_managers', // nothing is revived, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
     'is_backup_decodable', // it judges the status itself
@@ -72,23 +72,23 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
 
 test('a read in a condition has a branch for its failure, unless that takes the careful way', () => {
   expect(listCallers(functions.flatMap(findAmbiguousAssignments))).toEqual([
+    'check_need_for_row_comparison', // it gives up on the database in both cases
     'check_start', // the start guard lets a host without etcd data boot
+    'delete_instance_etcd_users', // it exits in both cases
     'follow_task', // it asks again, and a task without progress ends the wait with an error
     'get_latest_container', // it asks again, and then exits
     'inspect_database', // the verdict is that the inspection has failed
     'is_unknown_node', // it goes on to read the error
     'list_stack_environment', // find_file_locally_or_in_backup starts no program, and fails only if there is no such file
     'list_unresolved_instances', // it goes on to read the error
-    'query_held_node_instances', // the node stays held either way, and only the advice differs
     'probe_host_health', // the host's API is asked instead
     'probe_member_health', // the member is not reported healthy, and the wait asks again
     'probe_remote_service', // the service is not reported stopped
     'probe_server_at_urls', // the revision is asked for in another way
+    'query_held_node_instances', // the node stays held either way, and only the advice differs
     'refresh_stale_snapshot', // the snapshot is saved again
-    'require_no_busybox', // type starts no program, and fails only if there is no such command
     'require_bundled_tool_checksums', // the tools are hashed again
-    'delete_instance_etcd_users', // it exits in both cases
-    'check_need_for_row_comparison', // it gives up on the database in both cases
+    'require_no_busybox', // type starts no program, and fails only if there is no such command
     'write_row_comparison_input', // it exits in both cases
   ]);
 });

@@ -171,6 +171,14 @@ done
   refute grep -q plan.recovery "${WORLD}/state/${service}/labels"
 }
 
+@test "a task that Swarm does not schedule is named, with the command that replaces it" {
+  world_before "${start}"
+  set_state service/control-plane_host-1/constraint node.id==other
+  fault 'docker service ps --no-trunc *' answer 'Pending 4 minutes ago "no suitable node"'
+  fails 75 'control-plane_host-1 does not start: Pending' "${start}"
+  assert_output --partial 'docker service update --force --detach --no-resolve-image control-plane_host-1'
+}
+
 @test "a wait that times out shows the task's own error" {
   world_before "${start}"
   set_state service/control-plane_host-1/constraint node.id==other

@@ -11,6 +11,18 @@ load case
   assert_order '2379/health$' 'mount-add .*control-plane_host-3' 'put plan-recovery '
 }
 
+@test "a repeated phase 4 leaves a gated service alone, because Swarm would never schedule its waiting task" {
+  world_before "${start}"
+  fault 'etcdctl *put plan-recovery *' fail '1 no space'
+  run_script "${start}" --apply
+  assert_ran '.*mount-add .*control-plane_host-3'
+  clear_faults
+  clear_journal
+  applied "${start}"
+  assert_ran '.*put plan-recovery .*'
+  assert_not_ran '.*mount-add.*'
+}
+
 @test "phase 4 does not start the promote script if no node is held" {
   world_before "${start}"
   applied "${start}"

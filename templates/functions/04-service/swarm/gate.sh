@@ -5,11 +5,14 @@
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits limit
+  local settings saved_delay delay mode limits active_gate limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
+  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
+  # schedule it, because that task now belongs to an earlier version of the service.
+  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi

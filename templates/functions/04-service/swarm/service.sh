@@ -201,7 +201,11 @@ require_no_service_error() {
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
     | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi

@@ -2,11 +2,14 @@
 # can be restored later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the
 # current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted,
 # because a gated task keeps failing until its host has been recovered, and Swarm must keep retrying it.
+# The last field is the directory of the gate that the service already has, unless the service is scaled down.
 .[0].Spec | [
   .Labels["plan.recovery.env"] // "",
   ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
   ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
   (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
     "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+    "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")),
+  ([select(.Mode.Replicated.Replicas == 1).TaskTemplate.ContainerSpec.Mounts[]?
+    | select(.Target == "/plan-recovery").Source] | last // "")
 ] | join(";")
