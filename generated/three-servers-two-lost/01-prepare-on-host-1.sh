@@ -38,19 +38,19 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:8
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
 #   tag_own_image:
-#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
-#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
 #   revive_swarm:  [if the Swarm has no leader]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:20
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
-#   stop_old_member:
-#       etcdctl put plan-recovery/incident ...  @record_incident:3
+#   stop_old_etcd_member:
+#       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
 #       docker service scale control-plane_host-1=0  @stop_service:3
 #       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
 #   scale_down_hosts:
@@ -58,32 +58,32 @@
 #   stop_database_containers:  [if the Swarm has no leader]
 #       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:13
 #       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:16
-#   finish_preparation:
-#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @set_recovery_mark:6
+#   record_phase_1_complete:
+#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @flag_recovery_in_progress:6
 #   ONLY ON RARER PATHS
 #   prepare_snapshot:  [rarely, if a backup is restored]
-#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:8
-#   abandon_swarm:  [rarely, if this host has moved]
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
+#   save_settings_and_leave_swarm:  [rarely, if this host has moved]
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  @leave_swarm:2
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #       docker pull <image>  [if the image is not on this machine]  @pull_missing_image:12
-#       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
-#     ! docker swarm init --advertise-addr <address> ...  (with the ports and settings of the old Swarm)  @create_swarm:18
-#       docker node update --availability drain <node>  @create_swarm:24
-#       docker stack deploy --resolve-image never --compose-file - control-plane  @create_swarm:26
+#       write <path>  (each other file of the backup that is missing here)  @install_archived_files:9
+#     ! docker swarm init --advertise-addr <address> ...  (with the ports and settings of the old Swarm)  @create_swarm:17
+#       docker node update --availability drain <node>  @create_swarm:23
+#       docker stack deploy --resolve-image never --compose-file - control-plane  @create_swarm:25
 #       docker service scale <service>=0  @scale_down_hosts:6
 #       docker service update ... --constraint-add node.id==<node> control-plane_host-1  @pin_service:14
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
-#   stop_old_member:
-#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:8
+#   stop_old_etcd_member:
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @snapshot_local_etcd_data:8
 #   apply_new_address:  [rarely, if this host has moved]
-#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
+#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:11
 #   install_credentials:  [rarely, if this host has lost its credentials]
 #       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
 #       write {certificates,generated.config.json}  (from the backup)  @install_credentials:12
-#       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
+#       write <path>  (each other file of the backup that is missing here)  @install_archived_files:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -103,6 +103,8 @@ declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
+readonly STACK_PATH='/data/pgedge/control-plane/plan-recovery/stack.yaml'
+readonly STACK_SERVICE='host-1'
 declare API_URL='http://192.168.104.1:3000'
 declare CLIENT_URL='https://192.168.104.1:2379'
 declare PEER_URL='https://192.168.104.1:2380'
@@ -118,7 +120,6 @@ readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly STACK='control-plane'
-readonly STACK_FILE=''
 readonly OWNER='reference'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
@@ -173,17 +174,17 @@ declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts ever
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  require_this_machine
-  require_sound_machine revival
-  select_run_to_prepare
+  require_expected_host_and_tools
+  require_working_disk_and_clock revival
+  select_recovery_dir_for_phase_1
   require_no_unfinished_recovery
-  select_source 'local' '' ''
+  select_restore_source 'local' '' ''
   require_valid_fenced_option "${BACKUP_VOTERS}"
   require_recoverable_host "${CREDENTIALS_DIR}"
   require_quorum_lost "${SOURCE}"
-  require_usable_source
+  require_usable_restore_source
   require_fencing "${SOURCE}"
-  assess_data_currency "${SOURCE}"
+  check_etcd_data_up_to_date "${SOURCE}"
   assess_swarm
   require_unchanged_host_name
 }
@@ -195,38 +196,40 @@ apply() {
     # Rarely: a backup is restored
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
-  # Reviving the Swarm takes this host's databases down until phase 4, so slow or fallible steps come before it.
-  step '1.3 If the image of the Control Plane has only a digest here, give it its tag' tag_own_image
+  # Reviving the Swarm (--force-new-cluster) takes this host's databases down until phase 4, so the steps that are slow
+  # or may fail come first.
+  step '1.3 Tag the Control Plane image, if this host knows it only by digest' tag_own_image
   if [[ "${SOURCE}" != 'restored' ]]; then
     step '2.3, 2.4 Restore the snapshot next to the current data' \
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
   require_no_new_leader
-  step '1.2 Record whether the data can have missed a failover' record_data_currency
-  # Check again, because another operator may have begun a recovery while the snapshot was being saved.
-  if [[ "${SWARM_ACTION}" == 'keep' ]]; then require_no_foreign_mark; fi
+  step '1.2 Record whether the etcd data may have missed a failover' save_etcd_data_up_to_date_flag
+  # Check again that no other host has begun a recovery. Another operator may have begun one while the snapshot was
+  # being saved.
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then require_no_other_recovery_in_swarm; fi
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     # When: the Swarm has no leader
     step "1.3 Revive the Swarm with ${HOST} as its only manager" revive_swarm
   elif [[ "${SWARM_ACTION}" != 'keep' ]]; then
     # Rarely: this host has moved
-    if [[ "${SWARM_ACTION}" == 'replace' ]]; then step '1.3 Leave the Swarm, which has its former address' abandon_swarm; fi
+    if [[ "${SWARM_ACTION}" == 'replace' ]]; then step '1.3 Leave the Swarm, which still uses the former address of this host' save_settings_and_leave_swarm; fi
     # Rarely: this machine has no Swarm or no stack
     step "1.3 Create a new Swarm and deploy stack ${STACK}, scaled to 0" create_swarm
   fi
-  step "1.3 Stop ${SERVICE}" stop_old_member
+  step "1.3 Stop ${SERVICE}" stop_old_etcd_member
   step "1.3 Keep the other servers stopped: ${OTHER_SERVERS[*]}" scale_down_hosts "${OTHER_SERVERS[@]}"
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     # When: the Swarm has no leader
     step '1.3 Shut down Postgres on this host, before Docker kills it' stop_database_containers
   fi
   # Rarely: this host has moved
-  if is_relocating; then step "1.3 Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
+  if has_own_address_changed; then step "1.3 Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
   if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then
     # Rarely: this host has lost its credentials
     step "1.3 Install ${HOST}'s certificates and configuration from the backup" install_credentials
   fi
-  step '1.3 Mark the recovery as in progress, and write the preflight record' finish_preparation
+  step '1.3 Mark the recovery as in progress, and write the preflight record' record_phase_1_complete
 }
 
 # Describes the consequences of phases 1 to 4, because recover.sh asks for only one confirmation for all four.
@@ -234,17 +237,17 @@ describe_consequences() {
   local host restarted=''
   if is_one_of "${SWARM_ACTION}" revive replace; then
     restarted="${HOST}"
-    add_irreversible "every container on ${HOST} restarts"
+    add_irreversible_effect "every container on ${HOST} restarts"
   fi
-  if ! is_interviewing; then return 0; fi
-  add_irreversible 'the restored cluster accepts writes, which a rollback would lose'
-  announce_source
+  if ! can_prompt_operator; then return 0; fi
+  add_irreversible_effect 'the restored cluster accepts writes, which a rollback would lose'
+  announce_restore_source
   announce_other_servers
-  # Only the dry run forecasts what happens to each database node. Repeating that with --apply would prolong the outage.
-  if is_dry_run; then forecast_nodes "${restarted}"; fi
+  # Only the dry run predicts what happens to each database node. Repeating that with --apply would prolong the outage.
+  if is_dry_run; then announce_expected_node_outcomes "${restarted}"; fi
   announce_swarm_action
   for host in "${CLIENTS[@]}"; do
-    announce_consequence "${host}" 'needs a restart of its Control Plane, which phase 4 does'
+    announce_planned_effect "${host}" 'needs a restart of its Control Plane, which phase 4 does'
   done
 }
 
@@ -253,18 +256,18 @@ announce_other_servers() {
   survivors=$(get_surviving_servers)
   for host in "${OTHER_SERVERS[@]}"; do
     if is_listed "${host}" "${survivors}"; then
-      announce_consequence "${host}" 'is up. Its API stays down until it rejoins, which is a later step'
+      announce_planned_effect "${host}" 'is up. Its API stays down until it rejoins, which is a later step'
     elif is_listed "${host}" "${DESTROYED_HOSTS},${OPTIONS[--also]:-}"; then
-      announce_consequence "${host}" 'must stay off. Any change that only its etcd has is lost. Removing it is a later decision'
+      announce_planned_effect "${host}" 'must stay off. Any change that only its etcd has is lost. Removing it is a later decision'
     else
-      announce_consequence "${host}" 'must stay off for now. Any change that only its etcd has is lost'
+      announce_planned_effect "${host}" 'must stay off for now. Any change that only its etcd has is lost'
     fi
   done
 }
 
-stop_old_member() {
+stop_old_etcd_member() {
   require_startable_service
-  begin_own_run
+  begin_or_resume_recovery
   record_decisions
   stop_service
   if [[ "${SOURCE}" == 'local' ]]; then refresh_stale_snapshot; fi
@@ -273,18 +276,19 @@ stop_old_member() {
 # Saves the operator's decisions about lost hosts and promotions in this recovery's directory, so they apply only to
 # this recovery. Fencing is not saved: it must be confirmed on each run, because a fenced host may have come back.
 record_decisions() {
-  load_decisions ''
-  add_decisions_from_options
-  save_decisions
-  if [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then set_marker hold-promotions; fi
+  load_lost_host_decisions ''
+  add_lost_hosts_from_options
+  save_lost_host_decisions
+  if [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then create_marker_file hold-promotions; fi
 }
 
-finish_preparation() {
-  # Tell phase 3 to invalidate old etcd auth tokens only if a container that could have one is still running.
+record_phase_1_complete() {
+  # Tell phase 3 to invalidate old etcd auth tokens, but only if a container that may have such a token is still
+  # running.
   local survivors
   survivors=$(get_surviving_servers)
-  if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then set_marker old-logins; fi
-  set_recovery_mark "${RUN_DIR##*/}"
+  if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then create_marker_file old-logins; fi
+  flag_recovery_in_progress "${RUN_DIR##*/}"
   write_preflight_record
 }
 
@@ -296,30 +300,30 @@ finish_preparation() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
 # Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
 # in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
+show_planned_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
+    print_dry_run_detail "    ${change}"
   done <<<"${listing}"
 }
 
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
+# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
+# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
+# step only when they are met.
+get_changes_from_script_header() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
     BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
@@ -356,7 +360,7 @@ fill_in_variables() {
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
 # Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
 # host with its new one.
@@ -377,13 +381,13 @@ replace_former_addresses() {
 #
 # Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
 #   IS_DATA_CURRENT, IS_SNAPSHOT_VERIFIED, RESTORED_FILE, SOURCE
-# State in $RUN_DIR: copy, current, etcd.log, half, hold-promotions, id, new, new-machine, revision, saving.db,
-#   snapshot.db, source
+# State in $RUN_DIR: copy, current, etcd.log, half, new, revision, saving.db, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == source.sh
 
-# Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
+# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
+# files `revision` and `source` next to it record its revision and where it came from.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
   unset IS_SNAPSHOT_VERIFIED
@@ -392,25 +396,25 @@ prepare_snapshot() {
   run mkdir -p -- "${RUN_DIR}"
   if [[ "${SOURCE}" == 'local' ]]; then
     # When: no backup is restored
-    salvage_snapshot "${candidate}"
+    snapshot_local_etcd_data "${candidate}"
     report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
     revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_listing_available_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # A snapshot that was salvaged or extracted from an archive has just been hashed, so a restore in the same script need
-  # not verify the checksum again.
+  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
+  # the same script need not verify the checksum again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
-  if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
+  if [[ "${SOURCE}" == 'local' ]]; then report_possible_etcd_data_loss "${revision}"; fi
 
-  # Whatever an earlier attempt derived from its snapshot is now out of date.
-  if has_marker id; then run rm -f -- plan-recovery/seal; fi
+  # The snapshot is about to be replaced, so delete the check results and restored data of any earlier attempt.
+  if has_marker_file id; then run rm -f -- plan-recovery/seal; fi
   run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
   run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
   run write_file "${RUN_DIR}/revision" <<<"${revision}"
@@ -424,17 +428,17 @@ remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" 
 # Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
 # one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
 # followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
-salvage_snapshot() {
+snapshot_local_etcd_data() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
-  copy_idle_data "${copy}"
+  copy_leaderless_etcd_data "${copy}"
   # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
   until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
     --force-new-cluster; do
     skip_newest_raft_snapshot "${copy}"
   done
-  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
-  require_no_own_corruption
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_etcd_servers_in_inventory; fi
+  require_no_local_corrupt_alarm
   shut_down_temporary_etcd
   run mv -T -- "${copy}/member/snap/db" "${file}"
   run append_checksum "${file}"
@@ -469,7 +473,7 @@ append_checksum() {
 
 # Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
 # it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
-copy_idle_data() {
+copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
   for _ in 1 2 3; do
@@ -494,15 +498,15 @@ skip_newest_raft_snapshot() {
   if [[ -z "${failure}" ]]; then
     die 75 'the temporary etcd exited without reporting an error' \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
-  elif is_fault_of_machine "${failure}"; then
+  elif is_out_of_resources_error "${failure}"; then
     die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
       'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
-  elif is_access_failure "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
+  elif is_permission_or_io_error "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
     die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
-    die_with_backups "etcd cannot read this host's data: ${failure}"
+    die_listing_available_backups "etcd cannot read this host's data: ${failure}"
   fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
@@ -510,23 +514,23 @@ skip_newest_raft_snapshot() {
 
 # Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
 # for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
-require_known_stored_servers() {
+require_etcd_servers_in_inventory() {
   local root keys key mode
-  root=$(get_key_root)
+  root=$(get_etcd_key_prefix)
   keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
   for key in ${keys}; do
     if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
-    mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
-    if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
+    mode=$(get_control_plane_etcd_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
+    if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${key##*/}"; fi
   done
 }
 
 # Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
 # which the restore changes, and phase 3 disarms every alarm.
-require_no_own_corruption() {
+require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
-    shut_down_temporary_etcd # which reports it if etcd has died
+    shut_down_temporary_etcd # this reports the error if etcd has crashed
     die 75 'could not list the alarms of the temporary etcd' 'run this script again'
   fi
   if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
@@ -538,7 +542,7 @@ require_no_own_corruption() {
   fi
 }
 
-report_salvage_loss() {
+report_possible_etcd_data_loss() {
   local revision="$1"
   local discarded backups backup_revision path
   discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
@@ -550,7 +554,8 @@ report_salvage_loss() {
   fi
 }
 
-# If the cluster briefly regained quorum between the copy and the stop, the snapshot is out of date.
+# Saves the etcd snapshot again if etcd/ has advanced since it was copied. That happens if the cluster briefly regains
+# quorum before the Control Plane is stopped.
 refresh_stale_snapshot() {
   local digest revision
   digest=$(get_data_digest etcd)
@@ -565,7 +570,7 @@ refresh_stale_snapshot() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: FATE_OF, PLAN, RECOVERY_ID, RUN_DIR
+# Sets: LOST_HOST_ACTION_OF, PLAN, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, fates, id
 # State in plan-recovery/, on disk or in etcd: incident, joined, seal
 
@@ -583,11 +588,11 @@ get_data_digest() {
 
 # Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
 # Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
+set_restored_data_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
@@ -633,7 +638,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'that log says why' 'ready|exited|denied' probe_temporary_etcd
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
@@ -714,7 +719,7 @@ get_members() {
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -725,10 +730,10 @@ get_key_root() {
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -748,8 +753,8 @@ get_stored_value() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
-  if ! is_responding "${directory}"; then
-    warn "the backups in ${directory} are left out, because its file system does not respond"
+  if ! is_file_system_responding "${directory}"; then
+    warn "the backups in ${directory} are ignored, because their file system does not respond"
     return 0
   fi
   if [[ ! -d "${directory}" ]]; then return 0; fi
@@ -796,7 +801,7 @@ reject_backup() {
 }
 
 # Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
-is_read_by_tar() {
+is_tar_archive_readable() {
   local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
   is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
 }
@@ -819,13 +824,14 @@ verify_archived_snapshot() {
 # status of the original failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
-  if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then
+  if ! is_backup_decodable "${file}" "${directory}" \
+    || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"
 }
 
-discard_snapshot() { stream_snapshot "$@" >/dev/null; }
+test_read_archived_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
@@ -836,13 +842,14 @@ require_snapshot_checksum() {
   fi
 }
 
-# Writes the verified etcd snapshot of a backup that has been opened in a directory.
+# Writes the etcd snapshot of a backup to `target`. open_backup must have verified the backup into `directory` first. A
+# snapshot from an archive is checked against the manifest.
 extract_snapshot() {
   local file="$1" directory="$2" target="$3"
   local extraction checksum
   if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
     cp -T --reflink=auto -- "${file}" "${target}"
-  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+  elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
     stream_snapshot "${file}" "${directory}" >"${target}" &
     extraction="$!"
     verify_archived_snapshot "${file}" "${directory}" || return
@@ -870,32 +877,34 @@ decode_backup() {
   fi
 }
 
-# Succeeds if a decoder has succeeded, or has rejected its input or the key. Fails for any other error.
-has_decoder_answered() {
+# Succeeds if age or a decompressor has either worked, or reported a damaged file or a wrong key. Fails for an error
+# that says nothing about the backup, such as a lack of memory.
+has_decoder_expected_outcome() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+  has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if an opened archive can be decoded to its end. The decoders are added one at a time, because the failure of
-# one looks like a truncated file to the next.
-is_decodable() {
+# Succeeds if a backup archive can be decrypted and decompressed to its end. The pipeline is tested with one more
+# program each time, because the failure of one program looks like a truncated file to the next.
+is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0
   local -a decoders
   read -ra decoders <"${directory}/decoders"
   for ((count = 1; count <= ${#decoders[@]}; count++)); do
     error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    has_decoder_answered "${status}" "${error}" \
+    has_decoder_expected_outcome "${status}" "${error}" \
       || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
     if ((status != 0)); then return 1; fi
   done
 }
 
-# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+# Writes the etcd snapshot in a backup archive to standard output. `directory` is where open_backup has unpacked the
+# archive's other files.
 stream_snapshot() {
   local file="$1" directory="$2"
   local -a decoders
@@ -915,7 +924,7 @@ stream_snapshot() {
 #
 # Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
 # State in $RUN_DIR: deploying, swarm-settings
-# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots, stack.yaml
+# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
 
 # == images.sh
 # The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
@@ -933,9 +942,9 @@ probe_own_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
-# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
-# warning, because most hosts have a registry.
+# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
+# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
+# only a warning, because most hosts have a registry.
 tag_own_image() {
   local image
   if image=$(retry_once probe_own_image); then
@@ -945,7 +954,8 @@ tag_own_image() {
   fi
 }
 
-# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
+# because the operator may have pulled that image for an upgrade.
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
@@ -993,7 +1003,7 @@ stage_restored_data() {
   run rm -rf -- "${staging:?}"
   # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
   restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
-  set_owner "${staging}"
+  set_restored_data_owner "${staging}"
   run find "${staging}" -exec sync -- '{}' +
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
@@ -1003,7 +1013,6 @@ stage_restored_data() {
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
 # Sets: OPTIONS, QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
-# State in $RUN_DIR: id
 # State in plan-recovery/, on disk or in etcd: joined
 
 # == quorum.sh
@@ -1034,12 +1043,12 @@ require_no_new_leader() {
 # discard newer commits. So the data counts as current only if no failover can be missing from it. Otherwise phase 3
 # holds (blocks promotion on) every node that has replicas.
 
-record_data_currency() {
+save_etcd_data_up_to_date_flag() {
   if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
     run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
-  elif has_marker current; then
-    # The data no longer counts as current. Phase 3 may already have trusted the recorded primaries, so it has to run
-    # again to hold their nodes.
+  elif has_marker_file current; then
+    # An earlier attempt found the etcd data up to date, but now it may have missed a failover. Phase 3 may already have
+    # trusted the primaries that etcd records, so make it run again, to block promotion on their nodes.
     run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
   fi
 }
@@ -1059,7 +1068,7 @@ revive_swarm() {
   listing=$(
     jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
   )
   mapfile -t settings <<<"${listing}"
   # When: the Swarm has other nodes that may have survived
@@ -1069,7 +1078,7 @@ revive_swarm() {
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
+    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
@@ -1079,9 +1088,9 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
-  # stop that host's Control Plane, so check for the other recovery's mark.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
+  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
 # Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
@@ -1101,7 +1110,7 @@ close_manager_connections() {
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
-  ask_each "${containers}" stop_database_container
+  query_each_in_parallel "${containers}" stop_database_container
 }
 
 # Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
@@ -1120,14 +1129,14 @@ stop_database_container() {
   run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)
-  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
+  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # the container may have just exited
 }
 
 # == revival-addresses.jq
 
-# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
-# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
-# listens on $interface instead.
+# Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
+# the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
+# node that listened on all addresses listens on $interface instead.
 jq_revival_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
@@ -1141,23 +1150,26 @@ jq_revival_addresses() {
 }
 
 # == gossip.sh
-# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
+# databases off from those on other hosts for up to 90 s.
 #
 # A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
 # reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
 # announcement.
 
-# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
+# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
+# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
 mute_gossip() {
-  if ! has_port_rules; then return 0; fi
+  if ! has_port_routing_rule_support; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
   # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
   if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
 }
 
-# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
-has_port_rules() {
+# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
+# port, and would drop every packet.
+has_port_routing_rule_support() {
   local release
   release=$(uname -r) || abort
   [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
@@ -1171,11 +1183,12 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Also asks the kernel, because a script that was killed may have left the rule behind.
+# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
+# earlier script that was killed may have left the rule behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
 }
 
@@ -1189,21 +1202,21 @@ require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
   container=$(jq_describe_planned_container -c <<<"${service}")
-  require_container_as_planned "${container}"
-  require_placement_here "${service}"
+  require_container_matches_inventory "${container}"
+  require_placement_matches_host "${service}"
 }
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
   # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_tasks
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
   kill_containers
 }
 
 # Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
 # it can miss that the service was scaled down, and would start the task 5 s later.
-cancel_tasks() {
+cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
   if [[ -z "${tasks}" ]]; then
@@ -1219,13 +1232,13 @@ kill_containers() {
   local containers id
   containers=$(get_containers)
   # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
     stopped get_service_state
 }
 
-# The mark tells other hosts that a recovery is in progress. It is a node label.
-set_recovery_mark() {
+# Sets the label plan.recovery on this Swarm node, which tells other hosts that a recovery is in progress here.
+flag_recovery_in_progress() {
   local recovery="$1"
   local node
   node=$(get_docker_info .Swarm.NodeID)
@@ -1238,7 +1251,7 @@ set_recovery_mark() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-set_marker() {
+create_marker_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
@@ -1253,23 +1266,25 @@ generate_recovery_id() {
 }
 
 # Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
-begin_own_run() {
-  if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
-  begin_run
+begin_or_resume_recovery() {
+  if has_marker_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  create_recovery_dir
 }
 
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+is_recovery_dir_current() {
+  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
 # superseded, so they can no longer be resumed or rolled back.
-begin_run() {
+create_recovery_dir() {
   local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
+  if is_recovery_dir_current; then return; fi
+  if has_marker_file id; then
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -1283,60 +1298,64 @@ begin_run() {
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
 # A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
 # of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
+load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
-  declare -gA FATE_OF=()
+  declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
 }
 
-save_decisions() {
+save_lost_host_decisions() {
   local entries
-  entries=$(format_decisions)
+  entries=$(format_lost_host_decisions)
   log "Decisions: ${entries:-none}"
-  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
+  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else save_lost_host_decisions_to_etcd; fi
 }
 
-publish_decisions() {
+save_lost_host_decisions_to_etcd() {
   local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
+  entries=$(format_lost_host_decisions)
+  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
   local host entries=''
   for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
   done
   echo "${entries}"
 }
 
-# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
-# will be replaced, so it does not overwrite an earlier `retire`.
-add_decisions_from_options() {
+# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
+# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
+# it without a replacement).
+add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
-  unset 'FATE_OF[${HOST}]'
+  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
+  unset 'LOST_HOST_ACTION_OF[${HOST}]'
 }
 
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
 
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
@@ -1346,7 +1365,7 @@ is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun rest
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
 #                                     listed with `repair:` still needs a decision from the operator
 
-record_incident() {
+save_recovery_status_to_etcd() {
   local record="$1"
   # Change: etcdctl put plan-recovery/incident ...
   run etcdctl_timed put plan-recovery/incident "${record}"
@@ -1402,7 +1421,7 @@ get_surviving_servers() {
   local host state
   for host in "${OTHER_SERVERS[@]}"; do
     state="${STATE_OF["${host}"]}"
-    if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
+    if [[ "${state}" == 'unreachable' ]] && has_marker_file id; then state=$(probe_remote_service "${host}"); fi
     if is_one_of "${state}" running stopped; then echo "${host}"; fi
   done | paste -sd ' '
 }
@@ -1414,7 +1433,7 @@ get_surviving_servers() {
 # == machine.sh
 
 # Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
+require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
@@ -1424,13 +1443,13 @@ require_this_machine() {
 
 require_host_address() {
   local translation
-  if has_address "${ADDRESS}"; then return; fi
+  if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
+    translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
   fi
-  require_hairpin
+  require_hairpin_nat
 }
 
 # Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
@@ -1446,13 +1465,13 @@ require_machine_id() {
   fi
 }
 
-# Prints those of the hosts that neither accept a connection nor refuse it.
-list_silent_machines() {
+# Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
+list_unresponsive_hosts() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent
+  query_each_in_parallel "${hosts}" print_host_if_unresponsive
 }
 
-name_if_silent() {
+print_host_if_unresponsive() {
   local host="$1"
   if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
@@ -1485,37 +1504,37 @@ get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
 # cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
-require_service_as_planned() {
+require_service_matches_inventory() {
   local container service
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
-    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
-    # checks it again in require_startable_service.
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
-  require_container_as_planned "${container}"
+  require_container_matches_inventory "${container}"
 }
 
 # Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
-require_container_as_planned() {
+require_container_matches_inventory() {
   local container="$1"
   local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_planned_data_dir "${container}" "${environment}"
+  require_data_dir_matches_inventory "${container}" "${environment}"
   config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
 # Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
 # that parent, the inventory's path is still mounted, but may contain an old copy.
-require_planned_data_dir() {
+require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
   path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
@@ -1531,7 +1550,7 @@ require_planned_data_dir() {
 }
 
 # Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
-require_planned_ports() {
+require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
   local -A planned=([http.port]="${API_URL##*:}")
@@ -1554,14 +1573,14 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
   path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   map_container_paths "${mounts}" <<<"${path}"
 }
 
-has_data_dir_among() {
+has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
   data_dir=$(realpath -m -- "${DATA_DIR}") || abort
@@ -1595,7 +1614,7 @@ probe_remote_service() {
 # running on the wrong machine, or on one that has moved. So the operator lists such addresses in
 # /etc/plan-nat-addresses.
 
-list_translated_addresses() {
+list_nat_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
@@ -1607,8 +1626,8 @@ list_translated_addresses() {
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
@@ -1617,7 +1636,7 @@ is_own_address() {
   return 1
 }
 
-describe_declaring_translation() {
+print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
@@ -1625,7 +1644,7 @@ describe_declaring_translation() {
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
 # and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
 # listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
+require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
   if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
@@ -1639,9 +1658,10 @@ require_hairpin() {
 # == swarm/power-cut.sh
 
 # Requires that Docker can write its state, and that the clock fits its Swarm certificate.
-# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
-# The argument is `revival` in the script that can revive the Swarm.
-require_sound_machine() {
+# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
+# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
+# init --force-new-cluster", which renews an expired certificate.
+require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
@@ -1649,18 +1669,18 @@ require_sound_machine() {
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
     warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
     return
   fi
-  require_clock_within "${certificate}" \
+  require_clock_in_cert_validity "${certificate}" \
     'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
 # Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
 # certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
 # Docker cannot restart its manager with that certificate.
-can_renew_by_revival() {
+can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
   if ! is_certificate "${certificate}"; then return 1; fi
@@ -1672,17 +1692,18 @@ can_renew_by_revival() {
   is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
 }
 
-# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
-require_placement_here() {
+# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
+# Swarm would not start the service here. Takes the output of "docker service inspect".
+require_placement_matches_host() {
   local service="$1"
   local constraints
   if [[ "${service}" != *node.hostname* ]]; then return 0; fi
   constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_host_name_in "${constraints}"
+  require_hostname_constraints_met "${constraints}"
 }
 
-# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
-require_host_name_in() {
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
   local constraints="$1"
   local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
   if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
@@ -1692,7 +1713,7 @@ require_host_name_in() {
     if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
     wanted="${BASH_REMATCH[1]}"
     if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
       "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
   done <<<"${constraints}"
 }
@@ -1702,7 +1723,7 @@ require_host_name_in() {
 # report the real cause first.
 
 # Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
-require_clock_within() {
+require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
   if ! is_certificate "${certificate}"; then return 0; fi
@@ -1724,7 +1745,7 @@ require_writable_directory() {
 }
 
 # Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
-require_address_space() {
+require_enough_virtual_memory() {
   local limit
   limit=$(ulimit -v)
   if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
@@ -1761,7 +1782,7 @@ docker_retry() {
     reported='yes'
     sleep 3
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
@@ -1770,7 +1791,7 @@ docker_retry() {
 # Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
@@ -1783,7 +1804,7 @@ get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.serv
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
     id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
@@ -1806,18 +1827,18 @@ probe_replicas() {
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet) || return
+  listing=$(docker_retry node ls --quiet)
   mapfile -t ids <<<"${listing}"
   docker_retry node inspect "${ids[@]}"
 }
 
-# Prints elected or none. Without a leader, Docker says so or hangs.
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
 probe_swarm_leader() {
   local error status=0
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -1828,7 +1849,8 @@ probe_swarm_leader() {
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
 # restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
-# Prints the spec of a service if this command is an update of it that must not be repeated.
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
@@ -1836,7 +1858,7 @@ get_spec_before_update() {
 }
 
 # Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
+probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
@@ -1858,7 +1880,7 @@ probe_docker_result() {
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not.
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1877,38 +1899,39 @@ probe_service_existence() {
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
   local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
     directory="${directory##*/}"
     PLAN="${directory%-*}"
   fi
 }
 
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+select_latest_recovery_dir() {
   local directory latest=1
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -1917,22 +1940,22 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 # Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
 # Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
-select_run_to_prepare() {
+select_recovery_dir_for_phase_1() {
   local state
-  select_latest_run
+  select_latest_recovery_dir
   require_no_partial_rollback
-  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if is_in_state started finished && load_credentials "${DATA_DIR}"; then
+  if is_phase_4_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
+  if is_recovery_in_state started finished && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if is_in_state started; then require_restored_cluster_down; fi
+    if is_recovery_in_state started; then require_restored_cluster_down; fi
     warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
-  if has_started || is_abandoned; then select_next_run; fi
+  if has_started_restored_cluster || is_recovery_abandoned; then select_next_recovery_dir; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
@@ -1940,7 +1963,7 @@ select_run_to_prepare() {
 # have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
 require_restored_cluster_down() {
   local host
-  host=$(find_server_of_recovery "${RUN_DIR##*/}")
+  host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
   if [[ -n "${host}" ]]; then
     die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
       "run this script again in a minute. If ${SERVICE} stays down, check its log"
@@ -1949,12 +1972,12 @@ require_restored_cluster_down() {
 
 # Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
 # nothing.
-find_server_of_recovery() {
+find_server_in_restored_cluster() {
   local name="$1"
   local serving host published
   local other_cluster='authentication failed|user name is empty|certificate|no such file'
-  survey_servers "${OTHER_SERVERS[*]}"
-  serving=$(get_other_servers_in serving)
+  probe_etcd_servers "${OTHER_SERVERS[*]}"
+  serving=$(get_other_servers_in_state serving)
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
       retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
@@ -1970,18 +1993,19 @@ find_server_of_recovery() {
   done
 }
 
-# Succeeds if phase 4 was interrupted before it opened this host's gate. No other server can have joined by then, so
-# running phase 4 again is enough, and no new recovery is needed.
-is_start_interrupted() {
-  if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the gate
+# directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery is
+# needed.
+is_phase_4_interrupted() {
+  if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
 # Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
-  if is_in_state rolling-back; then
+  if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -1990,8 +2014,8 @@ require_no_partial_rollback() {
 # The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
-    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_recovery_dir "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
     die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
@@ -2005,7 +2029,7 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-is_unfinished_run() {
+is_unfinished_recovery_dir() {
   local directory="$1"
   local state
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
@@ -2057,7 +2081,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -2072,19 +2096,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
 # Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
 # Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
+get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -2092,22 +2117,22 @@ get_current_run() {
 }
 
 # Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
+is_recovery_in_state() {
   local state
   state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
   local stage
   stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
-has_started() { has_stage started finished; }
+has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 4. Service ======================================================================================================
 
@@ -2136,24 +2161,25 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
+is_file_truncated() {
   local file="$1" ending="$2"
   local text
   [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
   [[ ! "${text}" =~ ${ending} ]]
 }
 
-# The password goes into the environment, because any user can read a command line.
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
 load_credentials() {
   local directory="$1"
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
@@ -2172,24 +2198,24 @@ require_valid_certificates() {
   local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
-    verdict=$(ask_openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+    verdict=$(get_openssl_output verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
     if [[ "${verdict}" != *': OK' ]]; then
-      require_clock_within "${directory}/ca.crt" "${set_clock}"
-      require_clock_within "${directory}/${name}.crt" "${set_clock}"
+      require_clock_in_cert_validity "${directory}/ca.crt" "${set_clock}"
+      require_clock_in_cert_validity "${directory}/${name}.crt" "${set_clock}"
       die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(ask_openssl pkey -pubout -in "${directory}/${name}.key")
+    public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
     if [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
 }
 
-require_certified_address() {
+require_address_in_certificate() {
   local directory="$1"
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+  if ! is_certificate_valid_for "${directory}/etcd-server.crt" "${ADDRESS}"; then
     die 78 "etcd-server.crt does not cover ${ADDRESS}" \
       "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
@@ -2212,11 +2238,12 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or silent: whether the member at a client URL has a leader.
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
@@ -2257,22 +2284,22 @@ get_revision_from_peer() {
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
   echo unreachable
 }
 
-probe_server_at() {
+probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
   has_leader=$(probe_leader "${client_url}") || return
@@ -2291,12 +2318,12 @@ probe_server_at() {
 }
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
+probe_etcd_servers() {
   local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
   if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -2312,7 +2339,7 @@ describe_server() {
 }
 
 # Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
+get_other_servers_in_state() {
   local state="$1"
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -2324,8 +2351,9 @@ get_other_servers_in() {
 
 # == new-addresses.sh
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2333,30 +2361,31 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
   done
   # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
   done
 }
 
-require_valid_move() {
+require_valid_new_address() {
   local host="$1" address="$2"
   local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
   if [[ -z "${known}" ]]; then
     die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
   elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
   elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
   # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
@@ -2372,7 +2401,7 @@ require_valid_move() {
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
-move_host() {
+set_host_address() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
   local -a names=()
@@ -2391,9 +2420,9 @@ move_host() {
 
 record_new_addresses() {
   local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
 has_moved() {
@@ -2401,12 +2430,12 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
@@ -2428,7 +2457,7 @@ api_request() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -2455,8 +2484,8 @@ etcdctl_within() {
 
 # Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
 # request, with its own login, to look it up.
-load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+load_etcd_key_prefix() {
+  KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # ==== 9. Restore ======================================================================================================
@@ -2469,16 +2498,16 @@ load_key_root() {
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   local version
-  require_address_space
+  require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
   # Phase 3 signs a certificate for a new address.
-  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
+  if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
   require_valid_api_certificates
-  require_renamable_data
+  require_movable_etcd_data
   require_free_loopback_ports
-  require_service_as_planned "${directory}"
+  require_service_matches_inventory "${directory}"
   # Rarely: a backup is restored
   if [[ -e "${SCRATCH}/backup/running.json" ]]; then
     version=$(get_installed_version)
@@ -2492,25 +2521,25 @@ require_recoverable_host() {
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
 #   restored   nothing, because phase 2 has already put a snapshot in place
-select_source() {
+select_restore_source() {
   local planned_source="$1" planned_file="$2" planned_sha256="$3"
   SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
-  if is_data_set_aside; then
+  if is_original_etcd_moved_aside; then
     SOURCE='restored'
-    require_same_source
+    require_unchanged_restore_source
     require_restored_data_unused
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
-  elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+  elif has_marker_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
-  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
-    warn "${planned_file} is left out, because its file system does not respond"
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
+    warn "${planned_file} is ignored, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
     require_no_running_server
-    die_with_backups "${DATA_DIR} holds no Control Plane data"
+    die_listing_available_backups "${DATA_DIR} holds no Control Plane data"
   fi
   # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
@@ -2522,7 +2551,7 @@ require_no_running_server() {
   local host listening
   local -a peer_urls=()
   for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
-  listening=$(get_listening 3 "${peer_urls[@]}")
+  listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
   for host in "${OTHER_SERVERS[@]}"; do
     if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
       die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
@@ -2537,13 +2566,13 @@ has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
-    stage=$(get_recovery_stage "${directory}") || abort # a later attempt may have superseded it
+    stage=$(get_recovery_stage "${directory}") || abort # the stage, unlike the state, ignores later recoveries
     if is_one_of "${stage}" started finished; then return 0; fi
   done
   return 1
 }
 
-require_same_source() {
+require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
   if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
@@ -2564,7 +2593,7 @@ require_restored_data_unused() {
 require_checksum() {
   local file="$1" expected="$2"
   local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
-  require_responding "${file}" "${fix}"
+  require_responding_file_system "${file}" "${fix}"
   if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
   if [[ -z "${expected}" ]]; then return; fi
   actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
@@ -2575,7 +2604,7 @@ require_checksum() {
 
 # Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
 # revision.
-require_usable_source() {
+require_usable_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_highest_revision "${BACKUP_REVISION}"
@@ -2613,17 +2642,17 @@ require_backup_voters_fenced() {
 # Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
 require_local_data() {
   local fingerprint
-  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt)
   if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
-    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+    die_listing_available_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
   fi
   require_free_space etcd 3 # a copy, the snapshot and the restored data
 }
 
 report_backup_loss() {
   local age own_revision
-  age=$(get_age_of_source)
+  age=$(get_age_of_restored_backup)
   info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
   own_revision=$(get_own_revision)
   if ((${own_revision:-0} > BACKUP_REVISION)); then
@@ -2631,7 +2660,7 @@ report_backup_loss() {
   fi
 }
 
-get_age_of_source() {
+get_age_of_restored_backup() {
   local created
   created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
   get_age "${created}"
@@ -2647,37 +2676,37 @@ get_own_revision() {
   fi
 }
 
-# Announces which data will be restored, and sets RESTORED_FILE to the database file, snapshot or backup that contains
-# that data.
-announce_source() {
+# Adds the source and revision of the etcd data to the effects that the operator has to confirm. Sets RESTORED_FILE to
+# the database file, snapshot or backup that will be restored.
+announce_restore_source() {
   local own_revision
   if [[ "${SOURCE}" == 'restored' ]]; then
     RESTORED_FILE="${RUN_DIR}/snapshot.db"
-    announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
+    announce_planned_effect 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
     return
   fi
   own_revision=$(get_own_revision)
   if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
     RESTORED_FILE='etcd/member/snap/db'
     if [[ -n "${own_revision}" ]]; then
-      announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
-    elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
-      announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
+      announce_planned_effect 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    elif [[ -f "${RESTORED_FILE}" ]] && is_file_locked "${RESTORED_FILE}"; then
+      announce_planned_effect 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
     else
-      announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
+      announce_planned_effect 'etcd' 'may have DAMAGED data on this host. That data is used only if a copy of it passes the checks'
     fi
     return
   fi
   RESTORED_FILE="${BACKUP_FILE}"
-  announce_consequence 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
+  announce_planned_effect 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
   if ((${own_revision:-0} > BACKUP_REVISION)); then
-    announce_consequence "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
+    announce_planned_effect "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
   fi
 }
 
-# Exits because this host's data cannot be used, and lists the other sources.
+# Exits because this host's etcd data cannot be used, and lists the backups that could be restored instead.
 # Rarely: this host's data cannot be used
-die_with_backups() {
+die_listing_available_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
@@ -2699,7 +2728,7 @@ die_with_backups() {
     info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
   fi
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  exit_to_ask "A backup is needed: ${problem}" --from "${best}"
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
   printf -v best '%q' "${best:-FILE}"
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
@@ -2708,24 +2737,24 @@ die_with_backups() {
 # another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
-  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
   if ! is_certificate certificates/ca.crt; then return 0; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  facts=$(get_snapshot_facts "${database}") || return
+  facts=$(get_snapshot_metadata "${database}") || return
   jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
 }
 
-is_in_use() {
+is_file_locked() {
   local file="$1"
   flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
-  has_status 3 || abort
+  has_exit_status 3 || abort
 }
 
 # ==== 5. State ========================================================================================================
 
 # == set-aside.sh
 
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # ==== 7. Archives =====================================================================================================
 
@@ -2734,25 +2763,25 @@ is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
+is_file_system_responding() {
   local path="$1"
   local status=0 killed=137
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
   ((status != killed))
 } >/dev/null 2>&1
 
-require_responding() {
+require_responding_file_system() {
   local path="$1" fix="$2"
-  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+  if ! is_file_system_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
 }
 
 # ==== 6. Quorum =======================================================================================================
 
 # == quorum.sh
 
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
-assess_survey() {
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
+assess_quorum_from_probes() {
   local host result
   result=$(
     for host in "${SERVERS[@]}"; do
@@ -2768,7 +2797,7 @@ assess_survey() {
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
-  require_silent_former_addresses
+  require_no_etcd_at_old_addresses
   require_no_leader "${SERVERS[*]}"
 
   # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
@@ -2787,9 +2816,9 @@ require_quorum_lost() {
   # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
   if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
 
-  fix=$(get_majority_advice)
+  fix=$(get_quorum_not_lost_advice)
   require_no_majority "${fix}"
-  if has_marker id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+  if has_marker_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
     inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
   else
     inform_once "Quorum lost: ${TALLY}"
@@ -2797,9 +2826,9 @@ require_quorum_lost() {
 }
 
 # Prints advice for the case that enough voting members can run to elect a leader.
-get_majority_advice() {
+get_quorum_not_lost_advice() {
   local start_command advice='quorum is not lost: start them and let them reach each other'
-  if has_marker id; then
+  if has_marker_file id; then
     echo "to return to the old cluster, roll back with ${UNDO_SCRIPT}. To continue this recovery, power off the other servers and run this script again"
     return
   fi
@@ -2815,14 +2844,14 @@ get_majority_advice() {
 # Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
-  survey_servers "$@"
+  probe_etcd_servers "$@"
   if is_one_of unknown "${STATE_OF[@]}"; then
     sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
+    probe_etcd_servers "$@"
   fi
-  assess_survey
+  assess_quorum_from_probes
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
@@ -2837,14 +2866,14 @@ require_no_leader() {
 # Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  assess_quorum_from_probes
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
 # it to be fenced, or keep it stopped.
-require_known_server() {
+require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
@@ -2854,7 +2883,7 @@ require_known_server() {
 
 # Requires that --fenced names only other servers.
 # The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
-# So is a host that has moved, for the machine at its former address.
+# A host whose IP address has changed is also accepted, because its old machine has to be fenced.
 require_valid_fenced_option() {
   local backup_voters="$1"
   local host fenced="${OPTIONS[--fenced]:-}"
@@ -2877,11 +2906,11 @@ require_fencing() {
     if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
   if ((${#unconfirmed[@]} == 0)); then return; fi
-  if is_dry_run && is_interviewing; then
-    request_option --fenced "${unconfirmed[*]}"
+  if is_dry_run && can_prompt_operator; then
+    request_prompt_for_option --fenced "${unconfirmed[*]}"
     return
-  elif is_held_to_confirmation; then
-    announce_consequence "${unconfirmed[0]}" 'no longer answers'
+  elif has_operator_confirmed_script; then
+    announce_planned_effect "${unconfirmed[0]}" 'no longer answers'
   elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
@@ -2910,16 +2939,17 @@ confirm_fencing() {
   done
 }
 
-# Prints the servers that the operator must confirm as fenced: the unreachable ones, and those that have just moved,
-# because the old machine may still be running at the former address. A server whose Control Plane an earlier attempt
-# has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+# Prints the servers that the operator must confirm as powered off or isolated. These are the unreachable servers, and
+# those whose IP address has just changed, because the old machine may still be running at the old address. A server is
+# left out if an earlier attempt at this recovery has stopped its Control Plane: it is known to be stopped, and powering
+# it off would take its databases down.
 get_servers_to_fence() {
   local host service_state='silent'
   for host in "${SERVERS[@]}"; do
-    if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
+    if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then
       echo "${host}"
     elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
-      if has_marker id; then service_state=$(probe_remote_service "${host}"); fi
+      if has_marker_file id; then service_state=$(probe_remote_service "${host}"); fi
       if [[ "${service_state}" != 'stopped' ]]; then echo "${host}"; fi
     fi
   done | paste -sd ' '
@@ -2929,8 +2959,8 @@ get_servers_to_fence() {
 require_highest_revision() {
   local revision="$1"
   local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
+  if has_marker_file id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
@@ -2945,44 +2975,46 @@ require_highest_revision() {
 # ==== 2. Addresses ====================================================================================================
 
 # == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
-require_silent_former_addresses() {
+require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
 }
 
 # Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
+is_certificate_valid_for() {
   local certificate="$1" address="$2"
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  verdict=$(get_openssl_output x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 
-is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+is_certificate_outdated() {
+  has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
+}
 
 # ==== 7. Archives =====================================================================================================
 
@@ -2992,13 +3024,14 @@ is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
-is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
+is_simulating_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
-# Prints where a file can be read before anything is installed, or fails.
-locate_file() {
+# Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
+# has it.
+find_file_locally_or_in_backup() {
   local path="$1"
   local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+  if ! is_simulating_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
     printf '%s\n' "${path}"
   elif [[ -e "${archived}" ]]; then
     printf '%s\n' "${archived}"
@@ -3009,17 +3042,17 @@ locate_file() {
 
 require_file() {
   local path="$1" user="$2"
-  if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then
+  if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
+  if is_simulating_new_machine; then
     die 78 "the backup does not contain ${path}, which ${user} needs" \
-      'put the file on this machine or into before.files, take a backup, then run this script again'
+      'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
   fi
   die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
 }
 
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
@@ -3031,19 +3064,19 @@ require_valid_api_certificates() {
   local paths path file
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
-    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
+    if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
     list_tls_files 2>/dev/null || true # a new machine has no service to ask
   )
   while IFS= read -r path; do
     if [[ "${path}" != /* ]]; then continue; fi
     require_file "${path}" 'the API'
-    file=$(locate_file "${path}")
+    file=$(find_file_locally_or_in_backup "${path}")
     if has_expired_certificate "${file}"; then
       die 78 "the API certificate ${path} has expired" \
         "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
     fi
   done <<<"${paths}"
-  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
+  if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
 }
 
 # Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
@@ -3061,14 +3094,14 @@ has_expired_certificate() {
 # Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
 # operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
 # covers the former address and none covers the new one.
-require_relocated_api_certificate() {
+require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''
   while IFS= read -r path; do
     if [[ "${path}" != /* ]]; then continue; fi
-    file=$(locate_file "${path}")
-    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
-    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+    file=$(find_file_locally_or_in_backup "${path}")
+    if is_certificate_valid_for "${file}" "${ADDRESS}"; then return 0; fi
+    if is_certificate_valid_for "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
   done <<<"${paths}"
   if [[ -n "${outdated}" ]]; then
     die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
@@ -3081,7 +3114,7 @@ require_relocated_api_certificate() {
 # == swarm/installation.sh
 # How the Control Plane is installed on this host: its version and the files that it reads.
 
-# Reads paths inside a container, and prints where its mounts put them on this host.
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
 map_container_paths() {
   local mounts="$1"
   jq -Rr --argjson mounts "${mounts}" '. as $path
@@ -3103,8 +3136,8 @@ list_tls_files() {
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   config=$(get_config_path "${container}") || return
   {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables || return
-    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+    jq -r '.Config.Env[]?' <<<"${container}" | extract_tls_paths_from_env || return
+    if [[ -n "${config}" ]]; then list_tls_files_in_config "${config}"; fi
   } | map_container_paths "${mounts}"
 }
 
@@ -3112,10 +3145,10 @@ list_tls_files() {
 # Finds the files that the Control Plane's settings name.
 
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
 # Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
+list_tls_files_in_config() {
   local config="$1"
   jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }
@@ -3126,7 +3159,7 @@ list_configured_files() {
 
 require_free_loopback_ports() {
   local taken
-  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
+  taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
   if [[ -n "${taken}" ]]; then
     die 75 "the temporary etcd needs ${taken}, where another process is listening" \
       'stop that process (ss -ltnp lists it), then run this script again'
@@ -3138,7 +3171,7 @@ require_free_loopback_ports() {
 # == swarm/describe-planned-container.jq
 
 # Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# The source of a volume is a name, and its files are taken to be in Docker's default place.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
 jq_describe_planned_container() {
   jq '
     .[0].Spec.TaskTemplate.ContainerSpec
@@ -3157,7 +3190,8 @@ jq_describe_planned_container() {
 # == assess-survey.jq
 
 # Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints VERDICT;HOSTS;TALLY.
+# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
+# that result, and a phrase that says how many voting members can run.
 jq_assess_survey() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
@@ -3181,7 +3215,9 @@ jq_assess_survey() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -3217,16 +3253,16 @@ get_snapshot_status() {
   local file="$1" limit="$2"
   local header='invalid database|file size too small|checksum error|version mismatch'
   local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
-  get_response "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
+  get_output_allowing_failure "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
     etcdutl snapshot status -w json -- "${file}"
 }
 
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
+get_snapshot_metadata() {
   local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_exit_status 1 || return
   report=$(get_snapshot_status "${file}" 1h) || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
@@ -3243,7 +3279,7 @@ probe_service_node() {
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
     | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
@@ -3262,21 +3298,23 @@ probe_node() {
 # Sets IS_DATA_CURRENT to yes if the local etcd member answers that it has no leader. That answer proves that the member
 # has been running since it last had one, because a member that restarts without quorum serves no clients. A restarted
 # member may have missed failovers while it was down. Phase 1 stops etcd, so a retry uses the saved result.
-assess_data_currency() {
+check_etcd_data_up_to_date() {
   local source="$1"
   local has_leader
   IS_DATA_CURRENT='no'
-  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker hold-promotions; then return 0; fi
+  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker_file hold-promotions; then
+    return 0
+  fi
   has_leader=$(probe_leader "${CLIENT_URL}")
-  if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
+  if [[ "${source}:${has_leader}" == 'local:no' ]] || was_etcd_data_up_to_date; then IS_DATA_CURRENT='yes'; fi
 }
 
-# Succeeds if an earlier attempt found the data current, and the revision has not grown since. Once phase 2 has set the
-# data aside, the earlier result stands.
-was_data_current() {
+# Succeeds if an earlier attempt at phase 1 found that this host's etcd data has missed no Patroni failover, and the
+# etcd revision has not grown since. Once phase 2 has moved that data aside, the revision is no longer checked.
+was_etcd_data_up_to_date() {
   local revision
-  has_marker current || return 1
-  if is_data_set_aside; then return 0; fi
+  has_marker_file current || return 1
+  if is_original_etcd_moved_aside; then return 0; fi
   revision=$(get_own_revision) || abort
   [[ -n "${revision}" ]] && ((revision <= $(<"${RUN_DIR}/current")))
 }
@@ -3287,59 +3325,60 @@ was_data_current() {
 
 # Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
 # or else has a stack file to create one.
-# Sets SWARM_ACTION to the way in which this machine gets a Swarm with a leader: keep, revive, create, or replace (leave
-# the Swarm and create a new one, because this machine's address has changed).
+# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, revive (docker swarm init
+# --force-new-cluster), create, or replace (leave the Swarm and create a new one, because this machine's address has
+# changed).
 assess_swarm() {
   local node_state
   load_docker_info
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
-    require_no_dormant_swarm
+    require_no_leftover_swarm_state
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_stack_source 'this machine is not in a Swarm'
+    require_usable_stack_file 'this machine is not in a Swarm'
     report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
     # Rarely: this host has moved
-    require_stack_source 'a Swarm cannot follow this machine to its new address'
+    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
     report_new_swarm_settings
     return
   fi
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_safe_revival
-    if is_interviewing; then return; fi # the operator's screen says so
-    if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
+    require_swarm_safe_to_reinit
+    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
+    if is_run_by_recover_sh; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
-    require_no_foreign_mark
-    require_own_service
+    require_no_other_recovery_in_swarm
+    require_service_or_stack_file
   fi
 }
 
 # Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
 # although those files are intact. A deliberate "docker swarm leave" would have deleted them.
-require_no_dormant_swarm() {
+require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm holds one" \
-      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, for a new Swarm"
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
+      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, so that this script creates a new Swarm"
   fi
 }
 
 announce_swarm_action() {
   case "${SWARM_ACTION}" in
     revive)
-      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
-      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      announce_planned_effect Swarm "is revived, which restarts every container on ${HOST}"
+      announce_planned_effect Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
       ;;
-    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
-    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+    keep) announce_planned_effect Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_planned_effect Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
   esac
 }
 
@@ -3391,7 +3430,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -3402,7 +3441,7 @@ is_manager_majority() {
 
 # Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_safe_revival() {
+require_swarm_safe_to_reinit() {
   local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
@@ -3419,7 +3458,7 @@ require_safe_revival() {
   fi
 }
 
-require_no_foreign_mark() {
+require_no_other_recovery_in_swarm() {
   local own_node marks
   own_node=$(get_docker_info .Swarm.NodeID)
   marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
@@ -3430,13 +3469,13 @@ require_no_foreign_mark() {
   fi
 }
 
-require_own_service() {
+require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
-  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
+  if has_marker_file deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
+    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
   fi
 }
 
@@ -3468,7 +3507,7 @@ get_source_address() {
 # == settings.sh
 # A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
 
-# Prints the settings that Docker knows now, as JSON.
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
   local docker_root state=''
   docker_root=$(get_docker_info .DockerRootDir) || return
@@ -3478,13 +3517,14 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
+# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
+# recovery saved before it left the old Swarm, and the running Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
       get_archived_swarm_settings
-      get_recorded .swarm
+      get_backup_metadata .swarm
       if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
@@ -3493,7 +3533,7 @@ load_swarm_settings() {
 
 get_archived_swarm_settings() {
   local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
   timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
@@ -3506,7 +3546,7 @@ get_swarm_setting() {
 
 # Prints the named address from the settings, but only if this machine still has that address. The settings may come
 # from a lost machine or a former network.
-get_kept_address() {
+get_saved_address_if_local() {
   local name="$1"
   local address
   address=$(get_swarm_setting ".${name}")
@@ -3518,11 +3558,11 @@ get_kept_address() {
 # Prints the options of "docker swarm init" for a new Swarm, one word per line.
 list_new_swarm_options() {
   local address listen_address data_path_address port listen_port
-  address=$(get_kept_address advertiseAddress)
+  address=$(get_saved_address_if_local advertiseAddress)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(get_saved_address_if_local listenAddress)
   if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
-  data_path_address=$(get_kept_address dataPathAddress)
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
   port=$(get_swarm_setting '.managerPort // 2377')
   listen_port=$(get_swarm_setting ".listenPort // ${port}")
 
@@ -3540,7 +3580,7 @@ list_new_swarm_options() {
 # among several interfaces by itself.
 get_address_behind_nat() {
   local address="$1"
-  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
 }
 
 join_host_port() {
@@ -3551,7 +3591,7 @@ join_host_port() {
 report_new_swarm_settings() {
   local options lost
   options=$(list_new_swarm_options)
-  info "A new Swarm would get: ${options//$'\n'/ }"
+  info "A new Swarm would be created with: ${options//$'\n'/ }"
   lost=$(get_swarm_setting '.notKept | values | join(", ")')
   if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
 }
@@ -3610,12 +3650,12 @@ jq_swarm_init_options() {
 
 # == swarm/new-address.sh
 
-# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
-# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
-# not changed.
+# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
+# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
+# node's address is still valid if the Swarm runs on a separate network that has not changed.
 has_stale_swarm_address() {
   local address docker_root
-  is_relocating || return 1
+  has_own_address_changed || return 1
   address=$(get_docker_info .Swarm.NodeAddr) || abort
   if [[ -z "${address}" ]]; then
     docker_root=$(get_docker_info .DockerRootDir) || abort
@@ -3630,38 +3670,33 @@ has_stale_swarm_address() {
 # ==== 8. Swarm ========================================================================================================
 
 # == stack-checks.sh
-# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both use
-# these checks.
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
+# the rehearsal (the scheduled test restore of a backup).
 
 # Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
-# Without a leader the service cannot be read, but the check cannot wait for the revival, which takes the databases
-# down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
-# is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
+# Without a Swarm leader, the service's constraints cannot be read. The check cannot wait until the Swarm has been
+# revived, because that takes the databases down. So this exits if the last container had another host name and the
+# stack file also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host
+# name may come from "hostname:".
 require_unchanged_host_name() {
-  local service former current file stack constraints
+  local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
-    require_placement_here "${service}"
+    require_placement_matches_host "${service}"
     return
   fi
   former=$(get_latest_container | jq -r '.Config.Hostname // empty')
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
-  file=$(get_stack_file)
-  if [[ ! -s "${file}" ]]; then
+  if [[ ! -s "${STACK_PATH}" ]]; then
     warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
     return
   fi
-  stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
-  constraints=$(get_stack_values "${stack}" "${service}/deploy/placement/constraints")
-  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
+  stack=$(read_stack_file "${STACK_PATH}")
+  constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_hostname_constraints_met "${constraints}"; fi
 }
-
-# == stack.sh
-
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
 # == stack-reader.sh
 # Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
@@ -3738,43 +3773,41 @@ read_stack_file() {
   ' "${file}"
 }
 
-# Prints the values at the paths that match an extended regular expression.
+# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
+# expression.
 get_stack_values() {
   local stack="$1" pattern="$2"
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
 }
 
-get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
-
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
 # held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
-#
-# State in $RUN_DIR: id, new-machine
 
 # == forecast.sh
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
 
-# Reports the expected outcome for each node. `restarted` is the host whose database instances the recovery will
-# restart, or empty.
-forecast_nodes() {
+# Tells the operator, for each database node, whether it will keep its primary, get a new one, or stay read-only.
+# `restarted` is the host whose database instances the recovery will restart, or empty.
+announce_expected_node_outcomes() {
   local restarted="$1"
   local state silent off forecast lines confirmed=''
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
-  announce_age "${state}"
-  silent=$(list_hosts_without_instances)
-  off=$(list_silent_machines "${CLIENTS[*]}")
+  announce_restored_data_age "${state}"
+  silent=$(list_hosts_with_postgres_down)
+  off=$(list_unresponsive_hosts "${CLIENTS[*]}")
   forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg off "${off}" --arg servers "${SERVERS[*]}" \
     --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
     --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")
-  announce_consequences "${lines}"
-  if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
-  # Has recover.sh ask whether the other servers could have kept running, and so failed over, without this host. With
-  # only two servers that is impossible, because one server alone has no quorum.
+  announce_planned_effects "${lines}"
+  if is_true .promotes <<<"${forecast}"; then add_irreversible_effect 'promoting a replica'; fi
+  # Make recover.sh ask the operator whether the other servers could have kept running without this host. If so, a
+  # failover may have happened that this host's etcd has not seen. With only two servers that is impossible, because one
+  # server alone has no quorum.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
-    if has_marker id && was_data_current; then confirmed='no'; fi
-    request_option --hold-promotions "${confirmed}"
+    if has_marker_file id && was_etcd_data_up_to_date; then confirmed='no'; fi
+    request_prompt_for_option --hold-promotions "${confirmed}"
   fi
 }
 
@@ -3786,7 +3819,7 @@ read_state_to_restore() (
   size=$(stat -L -c %s -- "${file}") || return
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
-    copies=2 # it has to be extracted first
+    copies=2 # the snapshot has to be extracted from the backup first
   fi
   free=$(df -k --output=avail "${SCRATCH}" | tail -n 1) || return
   # Besides the data, etcd reserves 128 MB for its write-ahead log.
@@ -3798,33 +3831,33 @@ read_state_to_restore() (
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
   start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
-  load_key_root || return
-  { read_records && get_stored_value "/host_statuses/${HOST}"; } \
+  load_etcd_key_prefix || return
+  { read_etcd_database_state && get_control_plane_etcd_value "/host_statuses/${HOST}"; } \
     | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
 )
 
-announce_age() {
+announce_restored_data_age() {
   local state="$1"
   local written_at age='unknown'
   if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
-    age=$(get_age_of_source)
+    age=$(get_age_of_restored_backup)
   elif is_true .written_at <<<"${state}"; then
     written_at=$(jq -r .written_at <<<"${state}")
     written_at=$(date -d "${written_at}" +%s)
     age=$(get_age "${written_at}")
   fi
-  announce_consequence 'etcd' "age of that data: ${age}"
+  announce_planned_effect 'etcd' "age of that data: ${age}"
 }
 
-# Prints the hosts whose instances cannot be assumed to run: other hosts whose Control Plane does not answer, and this
-# host if it is a new machine.
-list_hosts_without_instances() {
+# Prints the hosts whose Postgres instances may be down. Those are the other hosts whose Control Plane does not answer,
+# and this host if it is a new machine.
+list_hosts_with_postgres_down() {
   local survivors host listening
   local -a client_urls=()
   survivors=$(get_surviving_servers)
-  if has_generated_config . && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  if has_generated_config . && ! has_marker_file new-machine; then survivors+=" ${HOST}"; fi
   for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
-  listening=$(get_listening 1.3 "${client_urls[@]}")
+  listening=$(get_listening_endpoints 1.3 "${client_urls[@]}")
   for host in "${HOSTS[@]}"; do
     if ! is_listed "${host}" "${survivors}" && ! is_listed "${API_URL_OF["${host}"]}" "${listening}"; then
       echo "${host}"
@@ -3848,22 +3881,22 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
@@ -3874,8 +3907,8 @@ read_records_below() {
 # Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
 # with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
 # Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -3896,10 +3929,11 @@ jq_decode_records() {
 
 # == forecast-nodes.jq
 
-# Predicts what hold_promotions and jq_decide_hold will do with each node. Reads the instances and Patroni's etcd keys,
-# or an empty object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the
-# client hosts whose machine does not answer at all. Prints:
-#   lines            a line of SUBJECT OUTCOME for each node
+# Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. The real decisions
+# are made by block_unsafe_promotions and jq_decide_hold. Reads the instances and Patroni's etcd keys, or an empty
+# object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the client hosts
+# whose machine does not answer at all. Prints:
+#   lines            a line for each node: its name, and then the prediction
 #   promotes         whether phase 4 may promote a replica
 #   trusts_leaders   whether the prediction relies on the restored leader keys, which are wrong after a missed failover
 jq_forecast_nodes() {
@@ -3984,7 +4018,8 @@ get_image_tag() {
 
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+# Puts a host's new IP address into the environment of its Swarm service. The Control Plane advertises the addresses in
+# its environment to etcd, and puts them into its certificate.
 set_service_address() {
   local host="$1" service="$2"
   local settings setting
@@ -4010,7 +4045,7 @@ get_pinned_node() {
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
 
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+# Constrains a service to run on the Swarm node of a replacement machine, and removes the old node from the Swarm.
 pin_service() {
   local service="$1" node="$2"
   local old_node constraints constraint
@@ -4051,13 +4086,14 @@ is_in_registry() {
   local image="$1" seconds="${2:-30}"
   http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
     "http://docker/distribution/${image}/json" && return 0
-  is_peer_failure || abort
+  is_http_or_network_error || abort
   return 1
 }
 
 # == swarm/readdress-environment.jq
 
-# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+# Reads a Control Plane's environment as NAME=VALUE lines. Prints the variables that need a new value when its host's IP
+# address changes from $former to $address.
 jq_readdress_environment() {
   jq '
     ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
@@ -4101,18 +4137,18 @@ copy_atomically() {
 # == archive.sh
 
 # Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
+has_valid_snapshot_checksum() {
   local file="$1" expected actual
   expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
   actual=$(head -c -32 -- "${file}" | hash_stream) || abort
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if the checksum was valid.
-has_passed_trailer_check() {
+# Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
+has_checksum_job_passed() {
   local job="$1"
   wait "${job}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
@@ -4122,7 +4158,7 @@ has_passed_trailer_check() {
 get_snapshot_voters() {
   local file="$1"
   local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_status 1 || return
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_exit_status 1 || return
   sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
 }
 
@@ -4133,13 +4169,13 @@ open_snapshot() {
   created=$(stat -L -c %Y -- "${file}")
   # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
   if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 3 &
+    has_valid_snapshot_checksum "${file}" || exit 3 &
     trailer_check="$!"
   elif ((size == 0 || size % 512 != 0)); then
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
-  facts=$(get_snapshot_facts "${file}")
-  if [[ -n "${trailer_check}" ]] && ! has_passed_trailer_check "${trailer_check}"; then
+  facts=$(get_snapshot_metadata "${file}")
+  if [[ -n "${trailer_check}" ]] && ! has_checksum_job_passed "${trailer_check}"; then
     reject_backup "${file}" 'is damaged: its checksum does not match'
   fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
@@ -4151,7 +4187,8 @@ open_snapshot() {
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_read_by_tar tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
+    <"${archive_head}" \
     || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
@@ -4180,7 +4217,7 @@ open_archive() {
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
-  if ! is_read_by_tar tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+  if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
     --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
@@ -4198,7 +4235,7 @@ open_archive() {
 # archive, certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
-  require_responding "${file}" 'start its server, or use another copy of the backup'
+  require_responding_file_system "${file}" 'start its server, or use another copy of the backup'
   if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
@@ -4220,7 +4257,8 @@ open_backup() {
 
 # == encoding.sh
 
-# Prints archive, snapshot, or the program that decodes the file.
+# Detects a backup's format from its first bytes. Prints `archive`, `snapshot`, or the program that decrypts or
+# decompresses the file.
 get_backup_format() {
   local file="$1" magic
   magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
@@ -4237,16 +4275,16 @@ get_backup_format() {
 
 # Requires that a key given with --identity is not empty.
 # Copies the key that --identity names into memory, because a pipe can be read only once.
-load_identity() {
+load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
-  read_identity "${identity}" >"${SCRATCH}/identity"
+  read_age_private_key "${identity}" >"${SCRATCH}/identity"
   if [[ ! -s "${SCRATCH}/identity" ]]; then
     die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
   fi
 }
 
-read_identity() {
+read_age_private_key() {
   local identity="$1"
   if [[ "${identity}" == '-' && -t 0 ]]; then
     ask_for_secret 'Paste the age private key' AGE-
@@ -4261,13 +4299,13 @@ read_identity() {
 require_decoder() {
   local file="$1" decoder="$2"
   if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
-    exit_to_ask "A key is needed: ${file} is encrypted" --identity -
+    exit_to_prompt_for_option "A key is needed: ${file} is encrypted" --identity -
     die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
   elif ! type -P "${decoder}" >/dev/null; then
     die 69 "${decoder} is not installed, and is needed to read ${file}" \
       "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
   elif [[ "${decoder}" == 'age' ]]; then
-    load_identity
+    load_age_private_key
   fi
 }
 
@@ -4282,7 +4320,7 @@ read_archive_head() {
     format=$(get_backup_format "${directory}/head.tar")
     if [[ "${format}" == 'archive' ]]; then break; fi
     if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
-      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+      die 78 "${file} is not a backup archive, even after decoding it with ${decoders[*]}" \
         "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
     fi
     require_decoder "${file}" "${format}"
@@ -4290,8 +4328,8 @@ read_archive_head() {
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(stat -c %s -- "${directory}/head.tar")
-    # A decoder also fails when head has read enough.
-    if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
+    # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
+    if ((size < 16 * 1024 * 1024)) && ! has_decoder_expected_outcome "${status}" "${error}"; then
       report_program_failure "${format}" "${status}" "${error}" || abort
     fi
     if [[ -s "${directory}/head.tar" ]]; then continue; fi
@@ -4304,10 +4342,11 @@ read_archive_head() {
 
 # == files.sh
 
-# Selects the opened archive in a directory as the source of the files that this machine lacks.
+# Sets the directory of the extracted backup from which the scripts take any file that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
-# Installs the opened archive's files and mounted directories, except for those that this machine has.
+# Installs the files from the extracted backup that this machine lacks, and creates any missing directory that the
+# Control Plane mounts.
 install_archived_files() {
   local paths='' path
   if ! has_archive_files; then return; fi
@@ -4318,7 +4357,7 @@ install_archived_files() {
     run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
     info "Installed ${path} from the backup"
   done <<<"${paths}"
-  paths=$(get_recorded '.directories[]')
+  paths=$(get_backup_metadata '.directories[]')
   while IFS= read -r path; do
     if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
     run mkdir -p -- "${path}"
@@ -4354,14 +4393,14 @@ require_compatible_version() {
     warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
-      "change it to ${expected}, then run this script again"
+      "change the Control Plane version to ${expected}, then run this script again"
   fi
 }
 
 require_version_of_backup() {
   local subject="$1" actual="$2"
   local expected
-  expected=$(get_recorded .version)
+  expected=$(get_backup_metadata .version)
   if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 
@@ -4369,14 +4408,14 @@ require_version_of_backup() {
 
 # == images.sh
 
-# Prints the name under which this machine has an image that a stack file names, or nothing. The name may include a
-# digest: that of the Control Plane's last container, or the one recorded in the backup.
+# Looks on this machine for the image that a stack file names, and prints a reference to it, or nothing. If the tag is
+# missing, this tries the digest of the Control Plane's last container, and the digest recorded in the backup.
 find_local_image() {
   local image="$1"
   local own recorded candidate
   if has_image "${image}"; then echo "${image}" && return; fi
   own=$(retry_once probe_own_image)
-  recorded=$(get_recorded .image)
+  recorded=$(get_backup_metadata .image)
   for candidate in ${own} ${recorded}; do
     if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
     if has_image "${candidate}"; then echo "${candidate}" && return; fi
@@ -4387,7 +4426,7 @@ find_local_image() {
 
 # Saves the Swarm's settings, then leaves the Swarm. Docker forgets the settings when it leaves, and this script may be
 # interrupted before it has created the new Swarm.
-abandon_swarm() {
+save_settings_and_leave_swarm() {
   run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
   leave_swarm
 }
@@ -4396,18 +4435,16 @@ abandon_swarm() {
 
 require_deployable_stack() {
   local file="$1"
-  local fix stack service services paths path environment
-  path=$(get_stack_file)
-  fix="save a corrected stack file as ${path}, then run this script again"
-  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  local fix stack services paths path environment
+  fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
+  if is_simulating_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
   if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
   stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
   services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
-  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
-    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  if [[ -n "${services}" ]] && ! is_listed "/services/${STACK_SERVICE}" "${services}"; then
+    die 78 "the stack file has no service ${STACK_SERVICE}" "${fix}"
   fi
 
   paths=$(list_stack_files "${stack}")
@@ -4415,10 +4452,10 @@ require_deployable_stack() {
     if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
   done <<<"${paths}"
   require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_external_objects "${stack}"
+  require_stack_external_resources "${stack}"
   require_mount_sources "${stack}"
   environment=$(list_stack_environment "${stack}")
-  require_planned_environment "${environment}" "${fix}"
+  require_stack_env_matches_inventory "${environment}" "${fix}"
   require_stack_image "${stack}"
 }
 
@@ -4426,41 +4463,42 @@ require_deployable_stack() {
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
-  deployed=$(get_stack_file)
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
-  deployed=$(get_existing_parent "${deployed%/*}")
+  deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
   # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
-  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
+  report_unexpected_outcome "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
 # Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
 # Swarm lacks them.
-require_external_objects() {
+require_stack_external_resources() {
   local stack="$1"
   local objects kind name
-  objects=$(list_external_objects "${stack}")
+  objects=$(list_stack_external_resources "${stack}")
   while read -r kind name; do
     if [[ -z "${kind}" ]]; then continue; fi
-    if is_new_machine_view || ! has_swarm_object "${kind}" "${name}"; then
+    if is_simulating_new_machine || ! has_swarm_object "${kind}" "${name}"; then
       die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
         "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
     fi
   done <<<"${objects}"
 }
 
-# Swarm rejects a task whose bind mount has no source.
+# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm rejects a task
+# otherwise.
 require_mount_sources() {
   local stack="$1"
   local paths path directories
   paths=$(list_stack_mounts "${stack}")
-  directories=$(get_recorded '.directories[]')
+  directories=$(get_backup_metadata '.directories[]')
   while IFS= read -r path; do
-    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] \
+      || find_file_locally_or_in_backup "${path}" >/dev/null; then
       continue
     elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
       continue
@@ -4472,23 +4510,24 @@ require_mount_sources() {
   done <<<"${paths}"
 }
 
-require_planned_environment() {
+require_stack_env_matches_inventory() {
   local environment="$1" fix="$2"
   local host_id running changed
   host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
-    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # skip a Swarm template
+    die 78 "the stack file sets PGEDGE_HOST_ID=${host_id}; expected ${HOST}" "${fix}"
   fi
-  require_planned_ports 'the stack file' "${environment}" ''
+  require_ports_match_inventory 'the stack file' "${environment}" ''
 
-  # Compares the stack file with the environment that the backup recorded. The etcd mode is ignored, because gating a
-  # service sets it. The warning omits the values, which may be passwords.
-  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
+  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be
+  # passwords.
+  running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
+  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
   if [[ -n "${changed}" ]]; then
     changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
-    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+    warn "the stack file differs from the backed-up Control Plane in these variables: ${changed}"
   fi
 }
 
@@ -4497,7 +4536,7 @@ require_stack_image() {
   local image running tag local_image
   image=$(get_stack_image "${stack}")
   if [[ -z "${image}" ]]; then return; fi
-  running=$(get_recorded .image)
+  running=$(get_backup_metadata .image)
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_version_of_backup 'the stack file' "${tag}"
@@ -4507,7 +4546,7 @@ require_stack_image() {
   fi
 
   local_image=$(find_local_image "${image}")
-  if { ! is_new_machine_view && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+  if { ! is_simulating_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
@@ -4536,10 +4575,9 @@ get_stack_image() {
 
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
 resolve_stack_paths() {
-  local file path
-  file=$(get_stack_file)
+  local path
   while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    if [[ "${path}" != /* ]]; then path="${STACK_PATH%/*}/${path}"; fi
     realpath --canonicalize-missing --no-symlinks -- "${path}"
   done
 }
@@ -4553,16 +4591,14 @@ list_stack_files() {
 # Prints the paths on the host that this host's service mounts. Other sources are named volumes.
 list_stack_mounts() {
   local stack="$1"
-  local service
-  service=$(get_own_stack_path)
   {
-    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
-    get_stack_values "${stack}" "${service}/volumes/source"
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes/source"
   } | sed -n '/^[./]/p' | resolve_stack_paths
 }
 
 # Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_external_objects() {
+list_stack_external_resources() {
   local stack="$1"
   awk -F '\t' '
     { split($1, key, "/"); object = key[2] " " key[3] }
@@ -4581,32 +4617,29 @@ list_external_objects() {
 # Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
 list_stack_environment() {
   local stack="$1"
-  local service paths path file
-  service=$(get_own_stack_path)
-  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
+  local paths path file
+  paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
   while IFS= read -r path; do
-    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+    if [[ -n "${path}" ]] && file=$(find_file_locally_or_in_backup "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
   done <<<"${paths}"
-  awk -F '\t' -v path="${service}/environment" '
+  awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
     $1 == path { print $2 }
     index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
 }
 
 # == stack.sh
 
-require_stack_source() {
+require_usable_stack_file() {
   local reason="$1"
-  local file
-  file=$(get_stack_file)
-  find_stack_source "${file}"
+  find_stack_source "${STACK_PATH}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
   fi
   require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
-# latest archive that has any.
+# Sets STACK_SOURCE to the path of a Docker stack file. Prefers the file on this machine, then the copy in the backup
+# that is being restored, then the copy in the newest local backup that has one.
 find_stack_source() {
   local file="$1"
   local backups backup
@@ -4615,7 +4648,7 @@ find_stack_source() {
   done
   backups=$(list_backup_files)
   while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && is_read_by_tar tar --list -f "${backup}" --occurrence stack.yaml; then
+    if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
       open_backup "${backup}" "${SCRATCH}/latest"
       STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
       if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
@@ -4624,18 +4657,17 @@ find_stack_source() {
   done <<<"${backups}"
 }
 
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
-# Control Plane starts before its data is in place.
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until flag_recovery_in_progress, so that
+# no Control Plane starts before its data is in place.
 create_swarm() {
-  local node_state listing node stack_file
+  local node_state listing node
   local -a options
-  stack_file=$(get_stack_file)
   pull_missing_image
   install_archived_files
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
-  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
-  set_marker deploying
+  if [[ ! -s "${STACK_PATH}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${STACK_PATH}"; fi
+  create_marker_file deploying
   load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
@@ -4650,7 +4682,7 @@ create_swarm() {
   # Change: docker node update --availability drain <node>
   run docker_retry node update --availability drain "${node}"
   # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
-  run deploy_stack "${stack_file}"
+  run deploy_stack "${STACK_PATH}"
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"
   run touch -- plan-recovery/new-swarm
@@ -4708,7 +4740,7 @@ load_backup() {
 
   if is_certificate certificates/ca.crt; then
     own_ca=$(get_ca_fingerprint certificates/ca.crt)
-    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
@@ -4721,7 +4753,7 @@ load_backup() {
 
 # Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
 # installation on a new machine initializes an empty cluster with its own CA.
-die_of_other_cluster() {
+die_of_backup_ca_mismatch() {
   local stop_command
   stop_command=$(get_stop_command)
   die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
@@ -4732,7 +4764,7 @@ die_of_other_cluster() {
 install_credentials() {
   local name archived installed
   record_machine_id
-  if ! has_generated_config . && [[ ! -d etcd/member ]]; then set_marker new-machine; fi
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then create_marker_file new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     installed=''
@@ -4760,63 +4792,67 @@ get_checksums() {
 #   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == consequences.sh
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
-# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
-# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
-announce_consequence() {
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. Subjects with the same `outcome` share a line in the prompt.
+announce_planned_effect() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
     add_to_summary "Consequence: ${subject} ${outcome}"
-  elif ! is_held_to_confirmation; then
+  elif ! has_operator_confirmed_script; then
     return 0
   elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
-    request_option --confirm ''
+    request_prompt_for_option --confirm ''
     exit 75
   fi
 }
 
-# Announces several consequences, given as one line of SUBJECT OUTCOME each.
-announce_consequences() {
+# Calls announce_planned_effect for each line of a text. A line has the affected host or database, then the effect on
+# it.
+announce_planned_effects() {
   local consequences="$1"
   local subject outcome
   while read -r subject outcome; do
-    if [[ -n "${subject}" ]]; then announce_consequence "${subject}" "${outcome}"; fi
+    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${outcome}"; fi
   done <<<"${consequences}"
 }
 
-# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
-# confirmation of phase 1 instead, and a child script by that of the script that starts it.
-is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible() {
+add_irreversible_effect() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
-print_detail() {
+print_dry_run_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
 
-get_existing_parent() {
+get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
 }
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -4826,8 +4862,8 @@ has_any_file() {
 }
 
 # Requires that the data is writable, and has no symlink or mount point in it.
-# Data is set aside by renaming, which is atomic only within one writable file system.
-require_renamable_data() {
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
@@ -4835,7 +4871,7 @@ require_renamable_data() {
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_obstructing_mounts
+    get_mounts_blocking_rename
   )
   if [[ -n "${obstacles}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
@@ -4850,7 +4886,7 @@ require_renamable_data() {
 
 # Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
 # because databases and backups may have their own disks.
-get_obstructing_mounts() {
+get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
     printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
@@ -4869,7 +4905,7 @@ require_free_space() {
   local size needed directory available
   size=$(du -skL -- "${path}" | cut -f 1)
   needed=$((size * copies + 131072))
-  directory=$(get_existing_parent "${DATA_DIR}")
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
   available=$(df -k --output=avail "${directory}" | tail -n 1)
   if ((available <= needed)); then
     die 78 "${DATA_DIR} has $((available / 1024)) MiB free, but $((needed / 1024)) MiB are needed" \
@@ -4886,8 +4922,8 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -4895,9 +4931,9 @@ has_generated_config() {
 }
 
 # == failures.sh
-# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
-# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
-# function that a condition calls, so each read in such a function has to check its own status.
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -4907,18 +4943,18 @@ abort() {
   report_failed_read "${status}" "${BASH_LINENO[0]}"
 }
 
-# Succeeds for the statuses with which `die` exits, once it has reported an error.
-is_reported() {
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
   local status="$1"
   ((status >= 64 && status <= 78))
 }
 
-# Exits, and says what could not be read and what is left undone.
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
-  if is_reported "${status}"; then exit "${status}"; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
@@ -4945,74 +4981,78 @@ is_true() {
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
-  has_status 1 || abort
+  has_exit_status 1 || abort
   return 1
 }
 
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
-has_status() {
+has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
-# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
-# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
-# error, programs often go on to blame their input.
-has_answered() {
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
-  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
   [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-is_fault_of_machine() {
+is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
   local others='no space left|disk quota exceeded|read-only file system|too many open files'
   [[ "${output,,}" =~ ${memory}|${others} ]]
 }
 
-is_access_failure() {
+is_permission_or_io_error() {
   local output="$1"
   local pattern='permission denied|operation not permitted|input/output error|stale file handle'
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
-# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
-  if is_fault_of_machine "${output}"; then
+  if is_out_of_resources_error "${output}"; then
     die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
       'check free -m, df and ulimit -a, then run this script again'
   fi
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered, and otherwise reports its failure.
-check_answer() {
+# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
+# failure.
+report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
-# (see has_answered). Any other failure ends the script.
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
-get_response() {
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -5020,12 +5060,13 @@ get_response() {
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
 
 is_certificate() {
   local file="$1"
@@ -5034,17 +5075,17 @@ is_certificate() {
 }
 
 # Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
-ask_openssl() {
+get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
-  get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+  get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
 }
 
 # Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
 has_listed_checksums() {
-  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' check_files "$@"
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-check_files() (
+verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
 )
@@ -5052,13 +5093,14 @@ check_files() (
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
-# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
   (
-    report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
     echo "$!" >"${SCRATCH}/heartbeat.pid"
   )
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
@@ -5077,7 +5119,7 @@ stop_heartbeat() {
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
 # `question` suspends the reports during a prompt.
-report_silence() {
+print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
     status=0
@@ -5118,14 +5160,14 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
@@ -5144,7 +5186,7 @@ get_ip_addresses() {
   elif entries=$(with_timeout 10 getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    has_status "${not_found}" || has_status "${timed_out}"
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
 }
 
@@ -5154,12 +5196,12 @@ is_ip_address() {
   [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
 }
 
-is_same_family() {
+is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-has_address() {
+has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
@@ -5184,8 +5226,8 @@ get_route() {
   fi
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
   local url="$1" address="$2"
   if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
@@ -5223,29 +5265,31 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
-name_if_listening() {
+print_endpoint_if_listening() {
   local seconds="$1" endpoint="$2"
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
-is_peer_failure() {
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
+is_http_or_network_error() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
   local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
@@ -5272,7 +5316,7 @@ set_option() {
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
   case "${placeholder}" in
-    *FILE) # the script changes its working directory
+    *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
@@ -5323,10 +5367,11 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -5340,39 +5385,41 @@ warn() {
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Tells recover.sh to prompt the operator for an option after this script has exited.
-request_option() {
+request_prompt_for_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Exits without an error message if recover.sh can ask for the option that solves a problem.
-exit_to_ask() {
+# If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
+# prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
+exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
-  if ! is_interviewing || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
   info "${problem}"
-  request_option "${flag}" "${suggestion}"
+  request_prompt_for_option "${flag}" "${suggestion}"
   exit 78
 }
 
-# Prints advice, except under recover.sh, whose final summary gives the advice instead.
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
 advise() {
   local text="$1"
-  if is_guided; then debug "${text}"; else info "${text}"; fi
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -5429,26 +5476,27 @@ ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
   printf '%s' "${prompt}" >&3
-  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_refusal "${typed}"; do
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_answer_no "${typed}"; do
     printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
   done
   [[ "${typed}" == "${word}" ]]
 }
 
-is_refusal() {
+is_answer_no() {
   local typed="$1"
   is_one_of "${typed,,}" n no
 }
 
-# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
+# nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
-  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
     # A key file begins with comments, and a pasted join command with a sentence.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
-    info "That line lacks ${marker}. Paste it again, or type no to stop:"
+    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
@@ -5459,7 +5507,7 @@ ask_for_secret() {
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)" || return
+  commands+="|$(get_service_command_pattern)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -5471,13 +5519,13 @@ add_sudo() {
 # == swarm/sudo.sh
 
 # Prints a pattern for the commands that manage services, which need root.
-get_service_commands() {
+get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
 }
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
-# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -5491,10 +5539,11 @@ with_timeout() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
+  # exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
 
@@ -5525,21 +5574,21 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
-# not help.
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits after a timeout, and first suggests waiting longer.
-die_waiting() {
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
     "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
 }
 
-# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
@@ -5567,7 +5616,7 @@ get_age() {
 
 # == tools.sh
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
@@ -5581,7 +5630,7 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -5591,7 +5640,7 @@ use_bundled_tools() {
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
 # 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
-require_reviewed_tools() {
+require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
   if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
@@ -5599,7 +5648,7 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
@@ -5676,18 +5725,18 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
+  if ! has_support_for_options df --output=avail / || ! has_support_for_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Requires that GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar
-  version=$(get_response '^[12] .*(unrecognized|unknown|usage)' tar --version)
+  version=$(get_output_allowing_failure '^[12] .*(unrecognized|unknown|usage)' tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi
@@ -5718,18 +5767,19 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  announce_part # the last step may have started another script
+  print_review_section_title # the last step may have started another script
   log "== ${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_detail "  ${title}"
-    for line in "${plan[@]}"; do print_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
-    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
@@ -5737,10 +5787,11 @@ step() {
   fi
 }
 
-# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
-announce_part() {
+# When recover.sh runs this script, prints the title of the section of REVIEW.html that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
   local last
-  if ! is_guided; then return 0; fi
+  if ! is_run_by_recover_sh; then return 0; fi
   last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
   if [[ "${last}" == "${PART}" ]]; then return 0; fi
   print_line "Part: ${PART}"
@@ -5749,7 +5800,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # for the ERR trap
+  local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -5758,11 +5809,11 @@ run() {
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
-report_failure() {
+report_failed_command() {
   local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if is_reported "${status}"; then exit "${status}"; fi
-  if is_guided; then retry='run recover.sh again'; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
@@ -5785,24 +5836,24 @@ clean_up() {
   trap - ERR
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
-  if ((status == 70)); then status=1; fi # see `die`
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
   log "exit status ${status}"
-  rm -rf -- "${SCRATCH:?}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
 # Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
 # killed while a tool that it started keeps running, no new run can start until that tool has exited.
-enter_data_dir() {
+lock_and_enter_data_dir() {
   local directory
-  directory=$(get_existing_parent "${DATA_DIR}")
-  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
@@ -5816,11 +5867,11 @@ enter_data_dir() {
 }
 
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
-start_log() {
+move_log_to_disk() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
     mkdir -p -- "${DATA_DIR}"
-    enter_data_dir
+    lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
@@ -5828,11 +5879,11 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
-# statement of what cannot be undone. This applies only to scripts that describe their consequences.
-assess_consequences() {
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
-  if is_dry_run || is_held_to_confirmation; then
+  if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
     describe_consequences
   fi
@@ -5847,32 +5898,33 @@ main() {
 
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   start_heartbeat
-  announce_part
+  print_review_section_title
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock
-  enter_data_dir
+  lock_and_enter_data_dir
   use_bundled_tools
   load_new_addresses .
   preflight
-  assess_consequences
+  assess_planned_effects
 
   if is_dry_run; then
-    print_detail 'Preflight checks passed. With --apply, this script will:'
+    print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
     add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
-  start_log "$*"
+  move_log_to_disk "$*"
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
@@ -5884,7 +5936,7 @@ shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
-RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -32,23 +32,23 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_etcd:
 #       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:4
-#       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:9
-#   hold_promotions:  [if a database node has replicas]
-#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:13
-#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:12
-#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:14
+#       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:10
+#   block_unsafe_promotions:  [if a database node has replicas]
+#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @block_node_promotion:14
+#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:13
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:15
 #   invalidate_auth_tokens:  [if a database has kept running]
 #       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:8
 #   stop_restored_etcd:
-#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_owner:6
+#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
 #   ONLY ON RARER PATHS
 #   start_restored_etcd:
 #       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:9
 #       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:16
 #   reissue_server_certificate:  [rarely, if this host has moved]
 #       write certificates/etcd-server.crt...  (signed for the new address; the original is kept)  @reissue_server_certificate:3
-#   repoint_instances:  [rarely, if this host has moved]
-#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @repoint_instance:8
+#   update_all_patroni_addresses:  [rarely, if this host has moved]
+#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:8
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -129,55 +129,56 @@ declare IRREVERSIBLE=''
 preflight() {
   load_preflight_record
   exit_if_phase_done
-  require_own_host
+  require_host_and_etcd_credentials
   require_etcd_tools 'etcd' 'etcdctl'
   require_valid_preflight_record
   require_previous_phase
-  require_no_rival_recovery
-  if has_marker old-logins; then require_no_other_cluster; else require_no_other_cluster_quickly; fi
+  require_no_concurrent_recovery
+  if has_marker_file old-logins; then require_no_other_cluster; else require_no_other_cluster_short_wait; fi
 }
 
 apply() {
   step "3.2 Start a temporary etcd, and verify that ${HOST} is the only voting member" start_restored_etcd
   # When: a database node has replicas
-  step '3.2 Hold the promotion of database replicas until their data has been compared' hold_promotions
+  step '3.2 Hold the promotion of database replicas until their data has been compared' block_unsafe_promotions
   # Rarely: this host has moved
   if is_certificate_outdated; then step "3.2 Sign a certificate for ${ADDRESS}" reissue_server_certificate; fi
   # Rarely: this host has moved
-  if must_repoint_instances; then step '3.2 Give the database instances here the new addresses' repoint_instances; fi
-  if has_marker old-logins; then
+  if must_update_patroni_addresses; then step '3.2 Give the database instances here the new addresses' update_all_patroni_addresses; fi
+  if has_marker_file old-logins; then
     # When: a database has kept running
     step '3.2 Give running databases 12 s to log in again' invalidate_auth_tokens
   fi
-  step '3.3 Stop the temporary etcd, and set the owner again' stop_restored_etcd
+  step '3.3 Stop the temporary etcd, and restore the ownership of its data' stop_restored_etcd
 }
 
 # Starts a temporary etcd on the restored data. It listens only on loopback, so that no Patroni can act on that data
-# before the promotion holds are in place.
+# before this script has blocked unsafe promotions.
 start_restored_etcd() {
   # Change: etcd --data-dir etcd ... --force-new-cluster ... (temporary, with clients on loopback)
-  start_etcd_on "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster
-  require_only_voter
+  start_temporary_etcd_on "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster
+  require_sole_voting_member
   clear_alarms
-  # The snapshot may contain the ID of an earlier recovery. Delete it, so that returning hosts do not act on it.
+  # The snapshot may contain the ID of an earlier recovery. Delete that ID, so that returning hosts do not mistake it
+  # for this recovery.
   # Change: etcdctl del plan-recovery (our own key, in the Control Plane's etcd)
   run etcdctl_timed del plan-recovery
 }
 
 # Makes running etcd clients, such as Patroni, log in again. An old auth token contains a raft index that the restored
 # etcd may take months to reach. etcd waits for that index instead of rejecting the token, which leaves databases
-# read-only. An etcd that uses JWT tokens rejects the old tokens at once, so run one for a short time. Like the Control
-# Plane, it listens on all interfaces.
+# read-only. An etcd that uses JWT tokens rejects the old tokens at once, so this function runs such an etcd for a short
+# time. That etcd listens on all interfaces, like the Control Plane's.
 invalidate_auth_tokens() {
   stop_temporary_etcd
   head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
   # Change: etcd --data-dir etcd ... --auth-token ... (temporary, with clients on all interfaces)
-  start_etcd_on "https://0.0.0.0:${RECOVERY_ETCD##*:}" "${RECOVERY_ETCD}" \
+  start_temporary_etcd_on "https://0.0.0.0:${RECOVERY_ETCD##*:}" "${RECOVERY_ETCD}" \
     --auth-token "jwt,sign-method=HS256,priv-key=${SCRATCH}/jwt.key,ttl=10m"
   run sleep 12
 }
 
-start_etcd_on() {
+start_temporary_etcd_on() {
   local failure
   if ! start_temporary_etcd "${RUN_DIR}/etcd.log" etcd "$@"; then
     failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
@@ -207,7 +208,7 @@ clear_alarms() {
 
 stop_restored_etcd() {
   stop_temporary_etcd
-  set_owner etcd
+  set_restored_data_owner etcd
 }
 
 # ---- functions
@@ -218,30 +219,30 @@ stop_restored_etcd() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
 # Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
 # in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
+show_planned_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
+    print_dry_run_detail "    ${change}"
   done <<<"${listing}"
 }
 
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
+# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
+# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
+# step only when they are met.
+get_changes_from_script_header() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
     BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
@@ -278,7 +279,7 @@ fill_in_variables() {
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
 # Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
 # host with its new one.
@@ -325,7 +326,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'that log says why' 'ready|exited|denied' probe_temporary_etcd
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
@@ -397,7 +398,7 @@ get_members() {
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
-require_only_voter() {
+require_sole_voting_member() {
   local voters
   voters=$(get_voters)
   if [[ "${voters}" != "${HOST}" ]]; then
@@ -408,7 +409,7 @@ require_only_voter() {
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -435,31 +436,32 @@ get_key_root() {
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Holds each node with replicas whose restored leader key cannot be trusted. The key is trusted only if the restored
-# data is current, because this host's etcd was running when quorum was lost, and the primary's host is still running.
-hold_promotions() {
+# Blocks promotions in each node with replicas whose restored Patroni leader key may be out of date. The key is trusted
+# only if the primary's host is still running, and the restored data is current. The data is current if this host's etcd
+# was running when quorum was lost.
+block_unsafe_promotions() {
   local nodes node leader_host lost_hosts=''
-  nodes=$(get_replicated_nodes)
+  nodes=$(get_nodes_with_replicas)
   if [[ -z "${nodes}" ]]; then return 0; fi
-  if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
+  if ! has_marker_file nodes; then record_restored_leaders <<<"${nodes}"; fi
   if is_restored_data_current; then lost_hosts=$(list_lost_hosts | paste -sd ','); fi
   while read -r node; do
     leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
     if ! is_restored_data_current; then
-      hold_node "${node}" ''
-    elif has_kept_running "${leader_host}" "${lost_hosts}"; then
+      block_node_promotion "${node}" ''
+    elif has_host_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
     elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
-      hold_node "${node}" "${lost_hosts}"
+      block_node_promotion "${node}" "${lost_hosts}"
     fi </dev/null
   done <<<"${nodes}"
 }
 
 is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
-# Succeeds if a host is not lost and, for a client host, if its Control Plane is listening. A client machine that
-# answers without a Control Plane may have rebooted, or may be a new machine.
-has_kept_running() {
+# Succeeds if a host can be assumed to have kept running through the incident. It must not be among the lost hosts. A
+# client host's Control Plane must also be listening, because otherwise the machine may have rebooted or been replaced.
+has_host_kept_running() {
   local host="$1" lost_hosts="$2"
   if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
   ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
@@ -472,7 +474,7 @@ list_lost_hosts() {
   for host in "${OTHER_SERVERS[@]}"; do
     if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
   done
-  list_silent_machines "${CLIENTS[*]}"
+  list_unresponsive_hosts "${CLIENTS[*]}"
 }
 
 # Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
@@ -483,18 +485,19 @@ record_restored_leaders() {
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-# Holds a node, and records the fenced hosts that its promotion need not wait for, as in an ordinary failover. If
-# Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm
-# that the primary is gone.
-hold_node() {
+# Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
+# fenced hosts, because a later promotion need not wait for those, as in an ordinary failover. If Patroni is paused, no
+# host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm that the primary is
+# gone.
+block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
   scope=$(jq -r .scope <<<"${node}")
   record=$(jq -c --arg hosts "${fenced_hosts}" \
     'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
-  show_hold "${scope}"
-  # The restored member keys are deleted too. A running Patroni writes its key again, so from then on the member keys
-  # show which instances are really running.
+  write_promotion_hold_file "${scope}"
+  # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
+  # again, so from then on the member keys show which instances are really running.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
@@ -505,11 +508,12 @@ del --prefix /patroni/${scope}/members/
 
 
 END
-  info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
+  info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
-# Records a hold in a local file, so that triage.sh and watch.sh can report the hold even while etcd is down.
-show_hold() {
+# Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
+# etcd is down.
+write_promotion_hold_file() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
   run touch -- "plan-recovery/holds/${scope}"
@@ -534,36 +538,36 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
-get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
+get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
 
 # == decode-records.jq
 
 # Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
 # with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
 # Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -582,7 +586,8 @@ jq_decode_records() {
 
 # == list-replicated-nodes.jq
 
-# Reads the result of read_records, and prints each node that has replicas or is held:
+# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas,
+# or whose promotion is blocked by a hold. Its fields include:
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
@@ -629,13 +634,13 @@ is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # == machine.sh
 
-# Prints those of the hosts that neither accept a connection nor refuse it.
-list_silent_machines() {
+# Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
+list_unresponsive_hosts() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent
+  query_each_in_parallel "${hosts}" print_host_if_unresponsive
 }
 
-name_if_silent() {
+print_host_if_unresponsive() {
   local host="$1"
   if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
@@ -652,16 +657,17 @@ name_if_silent() {
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Revokes an instance's etcd role, and saves a record for the later check of its WAL. The record, {timeline, position,
-# history}, says how much of the node's WAL the primary is known to have.
+# Keeps Patroni from starting an instance, by revoking its etcd role. Also saves `record` in etcd, which is {timeline,
+# position, history} and says how much WAL the node's primary has. The instance's WAL is later checked for commits
+# beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # Without its role, the instance is already quarantined. Its earlier record is kept, because that has the lower WAL
-  # position and so makes for the stricter check.
+  # An instance that lacks its etcd role is already quarantined. Keep its earlier record, which has the lower WAL
+  # position, so that the later search for commits that the primary lacks covers more WAL.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -675,15 +681,16 @@ get_etcd_roles() {
   local user="$1"
   local entry users
   if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
-    users=$(read_etcd user list) || return
+    users=$(read_etcd user list)
     if ! is_listed "${user}" "${users}"; then return 0; fi
-    entry=$(read_etcd user get -w json "${user}") || return
+    entry=$(read_etcd user get -w json "${user}")
   fi
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# Quarantines the replicas on lost hosts of a node whose primary has survived. If this host was partitioned off before
-# the other servers failed, its etcd data looks current, but one of those replicas may have been promoted meanwhile.
+# For a node whose primary has survived, quarantines the replicas that are on lost hosts. One of them may have been
+# promoted without this host's knowledge: if this host was cut off by a partition before the other servers failed, its
+# etcd data only looks current.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -696,19 +703,21 @@ quarantine_lost_replicas() {
 # ==== 2. Addresses ====================================================================================================
 
 # == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
 # Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
+is_certificate_valid_for() {
   local certificate="$1" address="$2"
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  verdict=$(get_openssl_output x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 
-is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+is_certificate_outdated() {
+  has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
+}
 
 # ==== 10. Databases ===================================================================================================
 
@@ -717,7 +726,7 @@ is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-
 
 # Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
 # If this host has moved, Patroni advertises an address at which its instance cannot be reached.
-must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
 # ==== 5. State ========================================================================================================
 
@@ -725,7 +734,7 @@ must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; 
 # A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
 # Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
+set_restored_data_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
@@ -746,11 +755,11 @@ set_owner() {
 # == preflight-record.sh
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+# Reads the file in which phase 1 has saved the results of its checks into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID.
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   if [[ -s plan-recovery/seal ]]; then
     while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
     if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
@@ -758,15 +767,15 @@ load_preflight_record() {
     fi
     RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # once the service has been started, the preflight record is no longer needed
-    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+    select_current_recovery_dir # phase 1's saved checks are not needed once phase 4 has started the Control Plane
+    if ! has_started_restored_cluster; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
-  if is_abandoned || ! has_marker id; then
-    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  if is_recovery_abandoned || ! has_marker_file id; then
+    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
+  require_matching_recovery_number
 }
 
 # Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
@@ -778,7 +787,7 @@ require_valid_preflight_record() {
   if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
     die 78 'this machine has rebooted since phase 1' "${fix}"
   elif ((uptime - PREFLIGHT[up] >= 3600)); then
-    die 78 'the preflight record is more than an hour old' "${fix}"
+    die 78 'the checks of phase 1 are more than an hour old' "${fix}"
   fi
 
   require_service_stopped
@@ -788,7 +797,7 @@ require_valid_preflight_record() {
   if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
     die 78 "the data in ${original} has changed since phase 1" "${fix}"
   fi
-  require_renamable_data
+  require_movable_etcd_data
 }
 
 # Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
@@ -806,16 +815,16 @@ lock_etcd_database() {
 # Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
 # Phases 2 and 3 modify the data files directly, so they must never run again after that start.
 exit_if_phase_done() {
-  if has_started; then exit_already_done; fi
+  if has_started_restored_cluster; then exit_already_done; fi
   exit_if_done
 }
 
 # Requires that the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+  if ! has_marker_file "${PREVIOUS_SCRIPT}.done"; then
     die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
   fi
-  if ! is_data_set_aside; then
+  if ! is_original_etcd_moved_aside; then
     die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
   elif [[ ! -d etcd/member/wal ]]; then
     die 78 'the restored etcd/ is missing or incomplete' \
@@ -825,18 +834,18 @@ require_previous_phase() {
 
 # Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
-require_no_rival_recovery() {
+require_no_concurrent_recovery() {
   local host
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_survivor "${host}"; then
-      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+      'running|stopped' probe_surviving_server "${host}"; then
+      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
 
-probe_survivor() {
+probe_surviving_server() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
@@ -846,42 +855,43 @@ probe_survivor() {
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
 exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+  if has_marker_file "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
   local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
     directory="${directory##*/}"
     PLAN="${directory%-*}"
   fi
 }
 
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+select_latest_recovery_dir() {
   local directory latest=1
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -890,15 +900,15 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
+# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+select_current_recovery_dir() {
+  use_plan_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-require_matching_incident() {
+require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
@@ -939,7 +949,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -954,19 +964,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
 # Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
 # Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
+get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -974,30 +985,30 @@ get_current_run() {
 }
 
 # Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
+is_recovery_in_state() {
   local state
   state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
   local stage
   stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
-has_started() { has_stage started finished; }
+has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 4. Service ======================================================================================================
 
 # == credentials.sh
 
 # Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
@@ -1025,24 +1036,25 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
+is_file_truncated() {
   local file="$1" ending="$2"
   local text
   [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
   [[ ! "${text}" =~ ${ending} ]]
 }
 
-# The password goes into the environment, because any user can read a command line.
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
 load_credentials() {
   local directory="$1"
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
@@ -1058,7 +1070,7 @@ load_credentials() {
 # == machine.sh
 
 # Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
+require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
@@ -1068,13 +1080,13 @@ require_this_machine() {
 
 require_host_address() {
   local translation
-  if has_address "${ADDRESS}"; then return; fi
+  if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
+    translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
   fi
-  require_hairpin
+  require_hairpin_nat
 }
 
 # Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
@@ -1138,7 +1150,7 @@ probe_remote_service() {
 # running on the wrong machine, or on one that has moved. So the operator lists such addresses in
 # /etc/plan-nat-addresses.
 
-list_translated_addresses() {
+list_nat_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
@@ -1150,8 +1162,8 @@ list_translated_addresses() {
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
@@ -1160,7 +1172,7 @@ is_own_address() {
   return 1
 }
 
-describe_declaring_translation() {
+print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
@@ -1168,7 +1180,7 @@ describe_declaring_translation() {
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
 # and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
 # listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
+require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
   if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
@@ -1207,7 +1219,7 @@ docker_retry() {
     reported='yes'
     sleep 3
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
@@ -1230,13 +1242,13 @@ probe_replicas() {
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Prints elected or none. Without a leader, Docker says so or hangs.
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
 probe_swarm_leader() {
   local error status=0
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -1247,7 +1259,8 @@ probe_swarm_leader() {
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
 # restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
-# Prints the spec of a service if this command is an update of it that must not be repeated.
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
@@ -1255,7 +1268,7 @@ get_spec_before_update() {
 }
 
 # Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
+probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
@@ -1277,7 +1290,7 @@ probe_docker_result() {
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not.
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1303,11 +1316,11 @@ get_data_digest() {
   fi | sort | sha256sum
 }
 
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
 # ==== 4. Service ======================================================================================================
@@ -1320,7 +1333,7 @@ probe_service_node() {
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
     | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
@@ -1337,7 +1350,7 @@ probe_node() {
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
 # Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
-# State in $RUN_DIR: id, revision
+# State in $RUN_DIR: revision
 
 # == quorum.sh
 # Verifies that quorum is really lost, before a recovery creates a new cluster.
@@ -1350,9 +1363,9 @@ probe_node() {
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
-assess_survey() {
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
+assess_quorum_from_probes() {
   local host result
   result=$(
     for host in "${SERVERS[@]}"; do
@@ -1366,10 +1379,10 @@ assess_survey() {
 # to 4 repeats this check, because a fenced host may have come back.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  require_silent_former_addresses "${seconds}"
+  require_no_etcd_at_old_addresses "${seconds}"
   require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_started; then
+  if ! has_started_restored_cluster; then
     revision=$(<"${RUN_DIR}/revision")
     require_highest_revision "${revision}"
   fi
@@ -1379,19 +1392,19 @@ require_no_other_cluster() {
 # This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
 # probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
 # full timeout before it starts anything.
-require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
+require_no_other_cluster_short_wait() { require_no_other_cluster 0.3; }
 
 # Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
-  survey_servers "$@"
+  probe_etcd_servers "$@"
   if is_one_of unknown "${STATE_OF[@]}"; then
     sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
+    probe_etcd_servers "$@"
   fi
-  assess_survey
+  assess_quorum_from_probes
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
@@ -1406,14 +1419,14 @@ require_no_leader() {
 # Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  assess_quorum_from_probes
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
 # it to be fenced, or keep it stopped.
-require_known_server() {
+require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
@@ -1425,8 +1438,8 @@ require_known_server() {
 require_highest_revision() {
   local revision="$1"
   local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
+  if has_marker_file id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
@@ -1445,23 +1458,23 @@ require_highest_revision() {
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
-require_silent_former_addresses() {
+require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -1478,11 +1491,12 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or silent: whether the member at a client URL has a leader.
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
@@ -1523,22 +1537,22 @@ get_revision_from_peer() {
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
   echo unreachable
 }
 
-probe_server_at() {
+probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
   has_leader=$(probe_leader "${client_url}") || return
@@ -1557,12 +1571,12 @@ probe_server_at() {
 }
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
+probe_etcd_servers() {
   local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
   if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -1578,7 +1592,7 @@ describe_server() {
 }
 
 # Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
+get_other_servers_in_state() {
   local state="$1"
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -1590,8 +1604,9 @@ get_other_servers_in() {
 
 # == new-addresses.sh
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1599,30 +1614,31 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
   done
   # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
   done
 }
 
-require_valid_move() {
+require_valid_new_address() {
   local host="$1" address="$2"
   local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
   if [[ -z "${known}" ]]; then
     die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
   elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
   elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
   # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
@@ -1638,7 +1654,7 @@ require_valid_move() {
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
-move_host() {
+set_host_address() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
   local -a names=()
@@ -1657,9 +1673,9 @@ move_host() {
 
 record_new_addresses() {
   local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
 has_moved() {
@@ -1667,12 +1683,12 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
@@ -1694,7 +1710,7 @@ api_request() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -1708,7 +1724,8 @@ probe_api() {
 # == assess-survey.jq
 
 # Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints VERDICT;HOSTS;TALLY.
+# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
+# that result, and a phrase that says how many voting members can run.
 jq_assess_survey() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
@@ -1732,7 +1749,9 @@ jq_assess_survey() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -1768,7 +1787,7 @@ reissue_certificate() {
       'restore both files from a backup, then run this script again'
   fi
   serial=$(openssl rand -hex 15)
-  if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
+  if ! get_control_plane_etcd_value /root_ca | jq -r '.key_pem | @base64d' \
     | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
       -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
       -out "${SCRATCH}/certificate" 2>"${SCRATCH}/error"; then
@@ -1780,10 +1799,10 @@ reissue_certificate() {
 # == etcd-client.sh
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -1797,14 +1816,15 @@ restart_running_instance() {
   local containers id
   containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
   # Change: docker stop <container> (of that instance, if it is running)
-  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
-# not change when a host moves.
-admit_moved_hosts() { cat; }
+# Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
+# Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
+allow_new_addresses_in_pg_hba() { cat; }
 
-# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
+# Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
+# it contains only the instance's name on the database's network.
 renew_instance_certificate() { :; }
 
 # ==== 10. Databases ===================================================================================================
@@ -1819,21 +1839,21 @@ reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
 # Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
 # database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
 # instances are restarted, because Patroni reads the etcd endpoints only at startup.
-repoint_instances() {
+update_all_patroni_addresses() {
   local files file
   files=$(list_patroni_configs)
   while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+    if [[ -f "${file}" ]]; then update_patroni_addresses "${file%/configs/*}" </dev/null; fi
   done <<<"${files}"
 }
 
-repoint_instance() {
+update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
   corrected=$(replace_former_addresses . <"${file}")
   if [[ "${corrected}" != "$(<"${file}")" ]]; then
     run touch -- "${marker}"
-    corrected=$(admit_moved_hosts <<<"${corrected}")
+    corrected=$(allow_new_addresses_in_pg_hba <<<"${corrected}")
     # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
     rewrite_file "${file}" <<<"${corrected}"
   fi
@@ -1858,31 +1878,33 @@ list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 #   WAIT_FACTOR
 
 # == consequences.sh
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
-# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
-# confirmation of phase 1 instead, and a child script by that of the script that starts it.
-is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
-print_detail() {
+print_dry_run_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
 
-get_existing_parent() {
+get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
 }
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -1892,8 +1914,8 @@ has_any_file() {
 }
 
 # Requires that the data is writable, and has no symlink or mount point in it.
-# Data is set aside by renaming, which is atomic only within one writable file system.
-require_renamable_data() {
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
@@ -1901,7 +1923,7 @@ require_renamable_data() {
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_obstructing_mounts
+    get_mounts_blocking_rename
   )
   if [[ -n "${obstacles}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
@@ -1916,7 +1938,7 @@ require_renamable_data() {
 
 # Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
 # because databases and backups may have their own disks.
-get_obstructing_mounts() {
+get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
     printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
@@ -1950,8 +1972,8 @@ rewrite_file() {
   run sync -f -- "${path}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -1959,9 +1981,9 @@ has_generated_config() {
 }
 
 # == failures.sh
-# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
-# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
-# function that a condition calls, so each read in such a function has to check its own status.
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -1971,18 +1993,18 @@ abort() {
   report_failed_read "${status}" "${BASH_LINENO[0]}"
 }
 
-# Succeeds for the statuses with which `die` exits, once it has reported an error.
-is_reported() {
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
   local status="$1"
   ((status >= 64 && status <= 78))
 }
 
-# Exits, and says what could not be read and what is left undone.
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
-  if is_reported "${status}"; then exit "${status}"; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
@@ -2009,74 +2031,78 @@ is_true() {
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
-  has_status 1 || abort
+  has_exit_status 1 || abort
   return 1
 }
 
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
-has_status() {
+has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
-# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
-# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
-# error, programs often go on to blame their input.
-has_answered() {
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
-  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
   [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-is_fault_of_machine() {
+is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
   local others='no space left|disk quota exceeded|read-only file system|too many open files'
   [[ "${output,,}" =~ ${memory}|${others} ]]
 }
 
-is_access_failure() {
+is_permission_or_io_error() {
   local output="$1"
   local pattern='permission denied|operation not permitted|input/output error|stale file handle'
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
-# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
-  if is_fault_of_machine "${output}"; then
+  if is_out_of_resources_error "${output}"; then
     die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
       'check free -m, df and ulimit -a, then run this script again'
   fi
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered, and otherwise reports its failure.
-check_answer() {
+# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
+# failure.
+report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
-# (see has_answered). Any other failure ends the script.
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
-get_response() {
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -2084,29 +2110,31 @@ get_response() {
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
 
 # Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
-ask_openssl() {
+get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
-  get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+  get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
 }
 
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
-# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
   (
-    report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
     echo "$!" >"${SCRATCH}/heartbeat.pid"
   )
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
@@ -2125,7 +2153,7 @@ stop_heartbeat() {
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
 # `question` suspends the reports during a prompt.
-report_silence() {
+print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
     status=0
@@ -2166,14 +2194,14 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
@@ -2192,7 +2220,7 @@ get_ip_addresses() {
   elif entries=$(with_timeout 10 getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    has_status "${not_found}" || has_status "${timed_out}"
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
 }
 
@@ -2202,12 +2230,12 @@ is_ip_address() {
   [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
 }
 
-is_same_family() {
+is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-has_address() {
+has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
@@ -2232,8 +2260,8 @@ get_route() {
   fi
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
   local url="$1" address="$2"
   if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
@@ -2271,29 +2299,31 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
-name_if_listening() {
+print_endpoint_if_listening() {
   local seconds="$1" endpoint="$2"
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
-is_peer_failure() {
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
+is_http_or_network_error() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
   local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
@@ -2320,7 +2350,7 @@ set_option() {
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
   case "${placeholder}" in
-    *FILE) # the script changes its working directory
+    *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
@@ -2371,10 +2401,11 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -2388,24 +2419,25 @@ warn() {
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Prints advice, except under recover.sh, whose final summary gives the advice instead.
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
 advise() {
   local text="$1"
-  if is_guided; then debug "${text}"; else info "${text}"; fi
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -2452,7 +2484,7 @@ freeze_process_tree() {
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)" || return
+  commands+="|$(get_service_command_pattern)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -2464,13 +2496,13 @@ add_sudo() {
 # == swarm/sudo.sh
 
 # Prints a pattern for the commands that manage services, which need root.
-get_service_commands() {
+get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
 }
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
-# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -2484,10 +2516,11 @@ with_timeout() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
+  # exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
 
@@ -2518,21 +2551,21 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
-# not help.
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits after a timeout, and first suggests waiting longer.
-die_waiting() {
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
     "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
 }
 
-# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
@@ -2548,7 +2581,7 @@ get_deadline() {
 
 # == tools.sh
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
@@ -2562,7 +2595,7 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -2572,7 +2605,7 @@ use_bundled_tools() {
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
 # 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
-require_reviewed_tools() {
+require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
   if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
@@ -2580,7 +2613,7 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
@@ -2657,12 +2690,12 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
+  if ! has_support_for_options df --output=avail / || ! has_support_for_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
 # like a lock conflict or a damaged file, so this check comes first.
@@ -2688,18 +2721,19 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  announce_part # the last step may have started another script
+  print_review_section_title # the last step may have started another script
   log "== ${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_detail "  ${title}"
-    for line in "${plan[@]}"; do print_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
-    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
@@ -2707,10 +2741,11 @@ step() {
   fi
 }
 
-# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
-announce_part() {
+# When recover.sh runs this script, prints the title of the section of REVIEW.html that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
   local last
-  if ! is_guided; then return 0; fi
+  if ! is_run_by_recover_sh; then return 0; fi
   last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
   if [[ "${last}" == "${PART}" ]]; then return 0; fi
   print_line "Part: ${PART}"
@@ -2719,7 +2754,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # for the ERR trap
+  local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -2728,11 +2763,11 @@ run() {
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
-report_failure() {
+report_failed_command() {
   local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if is_reported "${status}"; then exit "${status}"; fi
-  if is_guided; then retry='run recover.sh again'; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
@@ -2755,24 +2790,24 @@ clean_up() {
   trap - ERR
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
-  if ((status == 70)); then status=1; fi # see `die`
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
   log "exit status ${status}"
-  rm -rf -- "${SCRATCH:?}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
 # Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
 # killed while a tool that it started keeps running, no new run can start until that tool has exited.
-enter_data_dir() {
+lock_and_enter_data_dir() {
   local directory
-  directory=$(get_existing_parent "${DATA_DIR}")
-  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
@@ -2786,11 +2821,11 @@ enter_data_dir() {
 }
 
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
-start_log() {
+move_log_to_disk() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
     mkdir -p -- "${DATA_DIR}"
-    enter_data_dir
+    lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
@@ -2798,11 +2833,11 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
-# statement of what cannot be undone. This applies only to scripts that describe their consequences.
-assess_consequences() {
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
-  if is_dry_run || is_held_to_confirmation; then
+  if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
     describe_consequences
   fi
@@ -2817,32 +2852,33 @@ main() {
 
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   start_heartbeat
-  announce_part
+  print_review_section_title
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock
-  enter_data_dir
+  lock_and_enter_data_dir
   use_bundled_tools
   load_new_addresses .
   preflight
-  assess_consequences
+  assess_planned_effects
 
   if is_dry_run; then
-    print_detail 'Preflight checks passed. With --apply, this script will:'
+    print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
     add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
-  start_log "$*"
+  move_log_to_disk "$*"
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
@@ -2854,7 +2890,7 @@ shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
-RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

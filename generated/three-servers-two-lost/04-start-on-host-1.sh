@@ -34,14 +34,14 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
 #       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
-#   gate_returning_servers:
-#       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @gate_returning_servers:8
+#   block_start_of_old_servers:
+#       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @block_start_of_old_servers:8
 #   publish_recovery:
-#       etcdctl put plan-recovery/incident ...  @record_incident:3
+#       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
 #       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:12
 #   ONLY ON RARER PATHS
-#   revive_again:  [rarely, if the Swarm has lost its leader again]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
+#   revive_swarm_again:  [rarely, if the Swarm has lost its leader again]
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:20
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
@@ -51,9 +51,9 @@
 #       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:6
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
-#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:11
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @update_service_node_constraints:11
 #   report_database_drift:  [rarely, if a backup is restored]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:14
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_instances_not_in_backup:14
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -143,35 +143,36 @@ declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accep
 preflight() {
   load_preflight_record
   SWARM_ACTION='keep'
-  if has_started && needs_revival; then SWARM_ACTION='revive'; else exit_if_done; fi
-  require_own_host
+  if has_started_restored_cluster && needs_swarm_force_new_cluster; then SWARM_ACTION='revive'; else exit_if_done; fi
+  require_host_and_etcd_credentials
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  # Check the preflight record only before the first start. After it, the restored cluster may have accepted writes, so
-  # this phase must be able to finish even after a reboot or a long pause.
-  if ! has_started; then
+  # Check that phase 1's preflight record is still valid only before the first start. After that start, the restored
+  # cluster may have accepted writes, so this phase must be able to finish even after a reboot or a long pause.
+  if ! has_started_restored_cluster; then
     require_valid_preflight_record
     require_swarm_quorum
     require_previous_phase
-    require_no_rival_recovery
+    require_no_concurrent_recovery
   elif [[ "${SWARM_ACTION}" == 'revive' ]]; then
     load_docker_info
     load_swarm_settings
-    require_safe_revival
+    require_swarm_safe_to_reinit
   else
     require_swarm_leader
   fi
-  # Once the gate is open, another server that answers may have joined the restored cluster, so skip this check.
-  if ! is_gate_open; then require_no_other_cluster; fi
+  # Check that no other server runs a cluster, but only until other servers are allowed to join (the gate is open). From
+  # then on, a server that answers may be part of the restored cluster.
+  if ! is_service_start_allowed; then require_no_other_cluster; fi
 }
 
 apply() {
   # Rarely: the Swarm has lost its leader again
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then step "4.1 Revive the Swarm with ${HOST} as its only manager" revive_again; fi
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then step "4.1 Revive the Swarm with ${HOST} as its only manager" revive_swarm_again; fi
   step "4.1, 4.2 Start ${SERVICE}, and wait for the API at ${API_URL}" start_restored_service
-  if ! is_gate_open; then
+  if ! is_service_start_allowed; then
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
-    step '4.4 Gate the other servers until their own scripts have set their old data aside' \
-      gate_returning_servers 'host-2' 'host-3'
+    step '4.4 Keep the other servers from starting until their own scripts have set their old data aside' \
+      block_start_of_old_servers 'host-2' 'host-3'
   fi
   step "4.4 Verify that Docker's overlay networking is up" verify_overlay_networking
   step "4.4 Announce recovery ${RUN_DIR##*/} to the other hosts" publish_recovery
@@ -183,31 +184,32 @@ apply() {
     # Rarely: a backup is restored
     step '4.4 Look for databases that were created or deleted after the backup' report_database_drift
   fi
-  step "4.4 If a database node is held, start ${PROMOTE_SCRIPT}" start_promotions
+  step "4.4 If a database node is held, start ${PROMOTE_SCRIPT}" run_promote_script_if_needed
 }
 
 describe_consequences() {
   local holds has_leader records
   announce_swarm_action
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    announce_consequence Swarm 'splits in two if its silent managers are running behind a network partition'
-    add_irreversible "every container on ${HOST} restarts"
+    announce_planned_effect Swarm 'splits in two if its unreachable managers are running behind a network partition'
+    add_irreversible_effect "every container on ${HOST} restarts"
   fi
-  announce_consequence "${HOST}" 'serves the restored cluster. Nothing is restored again'
-  if ! has_started; then add_irreversible 'starting the restored cluster: it accepts writes, which a rollback would lose'; fi
+  announce_planned_effect "${HOST}" 'serves the restored cluster. Nothing is restored again'
+  if ! has_started_restored_cluster; then add_irreversible_effect 'starting the restored cluster: it accepts writes, which a rollback would lose'; fi
   has_leader=$(probe_leader "${RECOVERY_ETCD}")
   if [[ "${has_leader}" == 'yes' ]]; then
-    records=$(read_records)
-    holds=$(list_active_holds "${records}")
+    records=$(read_etcd_database_state)
+    holds=$(list_active_promotion_holds "${records}")
   else
-    holds=$(list_local_holds)
+    holds=$(list_promotion_hold_files)
   fi
   announce_held_nodes "${holds}"
 }
 
-# Revives the Swarm again, and waits until the Control Plane's old container has stopped. Docker stops it in the
-# background, and an answer from its API must not be mistaken for an answer from the new container.
-revive_again() {
+# Runs --force-new-cluster on the Swarm again, and waits until the Control Plane's old container has stopped. Docker
+# stops that container in the background, and an answer from its API must not be mistaken for an answer from the new
+# container.
+revive_swarm_again() {
   local container
   container=$(get_containers)
   revive_swarm
@@ -229,7 +231,7 @@ probe_container() {
 }
 
 start_restored_service() {
-  if ! has_marker started; then set_marker started; fi
+  if ! has_marker_file started; then create_marker_file started; fi
   start_service
   wait_for_service "${SERVICE}" "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized' probe_api "${API_URL}"
   if [[ "${LAST_STATE}" == 'uninitialized' ]]; then
@@ -242,20 +244,20 @@ start_restored_service() {
 verify_restored_etcd() {
   wait_for "${DEADLINE_ETCD}" 'etcd' 'run triage.sh, which names any alarm and its fix' \
     healthy probe_etcd_health "${HOST}"
-  require_only_voter
+  require_sole_voting_member
 }
 
 publish_recovery() {
   local record
-  record_database_state
-  record_pins
+  record_preexisting_failures
+  save_service_node_constraints
   # Rarely: a backup is restored
   # Change: etcdctl put plan-recovery/from-backup ${RECOVERY_ID}
   if is_from_backup; then run etcdctl_timed put plan-recovery/from-backup "${RECOVERY_ID}"; fi
-  record=$(get_incident)
-  load_decisions "${record}"
-  publish_decisions
-  open_gate
+  record=$(get_recovery_status_from_etcd)
+  load_lost_host_decisions "${record}"
+  save_lost_host_decisions_to_etcd
+  allow_service_start
   # Change: etcdctl put plan-recovery ${RECOVERY_ID} (our own key, in the Control Plane's etcd)
   run etcdctl_timed put plan-recovery "${RECOVERY_ID}"
 }
@@ -268,30 +270,30 @@ publish_recovery() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
 # Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
 # in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
+show_planned_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
+    print_dry_run_detail "    ${change}"
   done <<<"${listing}"
 }
 
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
+# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
+# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
+# step only when they are met.
+get_changes_from_script_header() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
     BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
@@ -330,7 +332,7 @@ fill_in_variables() {
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
-move_host() {
+set_host_address() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
   local -a names=()
@@ -347,31 +349,31 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
   while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
   done <<<"${host_states}"
 }
 
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
   for address in ${addresses}; do
     if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
   done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
 # Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
 # host with its new one.
@@ -390,22 +392,22 @@ replace_former_addresses() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: FATE_OF, PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
+# Sets: LOST_HOST_ACTION_OF, PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: before, fates, id, source
 # State in plan-recovery/, on disk or in etcd: incident, joined, seal
 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-set_marker() {
+create_marker_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
 }
 
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
-open_gate() {
+allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
   run sync -- plan-recovery/joined
 }
@@ -421,16 +423,21 @@ open_gate() {
 
 # Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
 # Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { ungate_service "${SERVICE}" --replicas 1; }
+start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
+# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
+# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
+# error yet.
 require_no_service_error() {
   local service="$1"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
     | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
@@ -438,17 +445,21 @@ require_no_service_error() {
 
 # == swarm/gate.sh
 
-# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
-# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
-# the server as soon as the gate is open. Labels save the original settings for ungate_service.
-gate_service() {
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
+# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
+# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
+# settings are saved in labels, from which update_and_unblock_service restores them.
+block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits limit
+  local settings saved_delay delay mode limits active_gate limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
+  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
+  # schedule it, because that task now belongs to an earlier version of the service.
+  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
@@ -466,8 +477,9 @@ get_saved_restart_delay() {
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its gate if it has one.
-ungate_service() {
+# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
+# with old data), also removes the gate and restores the original settings.
+update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
@@ -505,7 +517,7 @@ wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
     require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}" "the log of ${service} says why"
+    die_suggesting_longer_wait "${limit}" "${subject}" "check the log of ${service} for the cause"
   fi
 }
 
@@ -530,7 +542,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -552,7 +564,7 @@ read_host_entries() {
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
+  detect_new_server_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
@@ -568,8 +580,8 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
-# Reads states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # == etcd-client.sh
 
@@ -596,7 +608,7 @@ get_members() {
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
-require_only_voter() {
+require_sole_voting_member() {
   local voters
   voters=$(get_voters)
   if [[ "${voters}" != "${HOST}" ]]; then
@@ -606,7 +618,7 @@ require_only_voter() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
+probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
@@ -638,13 +650,13 @@ get_client_url() {
 
 # Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
 # recovery's gate directory, which does not exist on a host until that host's own script has created it.
-gate_returning_servers() {
+block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
     if ! is_registered "${host}"; then continue; fi
     # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
-    gate_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
+    block_start_until_recovered "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
   done
 }
 
@@ -656,9 +668,11 @@ get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # == swarm/settings-before-gate.jq
 
-# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
-# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
+# Reads "docker service inspect", and prints the settings that block_start_until_recovered will override, so that they
+# can be restored later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the
+# current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted,
+# because a gated task keeps failing until its host has been recovered, and Swarm must keep retrying it.
+# The last field is the directory of the gate that the service already has, unless the service is scaled down.
 jq_settings_before_gate() {
   jq '
     .[0].Spec | [
@@ -667,7 +681,9 @@ jq_settings_before_gate() {
       ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
       (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
         "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")),
+      ([select(.Mode.Replicated.Replicas == 1).TaskTemplate.ContainerSpec.Mounts[]?
+        | select(.Target == "/plan-recovery").Source] | last // "")
     ] | join(";")' "$@"
 }
 
@@ -710,7 +726,7 @@ probe_overlay_networking() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in $RUN_DIR: failed-before, from-backup
+# State in $RUN_DIR: failed-before
 # State in plan-recovery/, on disk or in etcd: incident, repairs
 
 # == api.sh
@@ -721,7 +737,7 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 # Records which databases and instances the Control Plane already lists as failed, so that the final verification does
 # not blame those failures on the recovery.
-record_database_state() {
+record_preexisting_failures() {
   local file="${RUN_DIR}/failed-before"
   if [[ -e "${file}" ]]; then return 0; fi
   get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
@@ -734,7 +750,7 @@ record_database_state() {
 # == stack.sh
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
+get_service_node_constraints() {
   local deployed host
   local -a stack_services=()
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
@@ -745,10 +761,11 @@ get_pins() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
-record_pins() {
+save_service_node_constraints() {
   local pins=''
-  if has_marker pins; then return; fi
-  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
+  if has_marker_file pins; then return; fi
+  # In a new Swarm, every node is new.
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
@@ -766,9 +783,9 @@ is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
 #                                     listed with `repair:` still needs a decision from the operator
 
-get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
-record_incident() {
+save_recovery_status_to_etcd() {
   local record="$1"
   # Change: etcdctl put plan-recovery/incident ...
   run etcdctl_timed put plan-recovery/incident "${record}"
@@ -779,44 +796,47 @@ record_incident() {
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
 # A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
 # of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
+load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
-  declare -gA FATE_OF=()
+  declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
 }
 
-publish_decisions() {
+save_lost_host_decisions_to_etcd() {
   local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
+  entries=$(format_lost_host_decisions)
+  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
   local host entries=''
   for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
   done
   echo "${entries}"
 }
 
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
 
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
@@ -828,9 +848,9 @@ is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun rest
 # == promote-script.sh
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
-# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
-start_promotions() {
+# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
+# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
+run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
@@ -851,7 +871,7 @@ run_promote_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the promote script has printed its own error
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -871,11 +891,11 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # == preflight-record.sh
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+# Reads the file in which phase 1 has saved the results of its checks into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID.
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   if [[ -s plan-recovery/seal ]]; then
     while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
     if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
@@ -883,15 +903,15 @@ load_preflight_record() {
     fi
     RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # once the service has been started, the preflight record is no longer needed
-    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+    select_current_recovery_dir # phase 1's saved checks are not needed once phase 4 has started the Control Plane
+    if ! has_started_restored_cluster; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
-  if is_abandoned || ! has_marker id; then
-    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  if is_recovery_abandoned || ! has_marker_file id; then
+    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
+  require_matching_recovery_number
 }
 
 # Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
@@ -903,7 +923,7 @@ require_valid_preflight_record() {
   if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
     die 78 'this machine has rebooted since phase 1' "${fix}"
   elif ((uptime - PREFLIGHT[up] >= 3600)); then
-    die 78 'the preflight record is more than an hour old' "${fix}"
+    die 78 'the checks of phase 1 are more than an hour old' "${fix}"
   fi
 
   require_service_stopped
@@ -913,7 +933,7 @@ require_valid_preflight_record() {
   if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
     die 78 "the data in ${original} has changed since phase 1" "${fix}"
   fi
-  require_renamable_data
+  require_movable_etcd_data
 }
 
 # Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
@@ -930,10 +950,10 @@ lock_etcd_database() {
 
 # Requires that the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+  if ! has_marker_file "${PREVIOUS_SCRIPT}.done"; then
     die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
   fi
-  if ! is_data_set_aside; then
+  if ! is_original_etcd_moved_aside; then
     die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
   elif [[ ! -d etcd/member/wal ]]; then
     die 78 'the restored etcd/ is missing or incomplete' \
@@ -943,18 +963,18 @@ require_previous_phase() {
 
 # Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
-require_no_rival_recovery() {
+require_no_concurrent_recovery() {
   local host
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_survivor "${host}"; then
-      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+      'running|stopped' probe_surviving_server "${host}"; then
+      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
 
-probe_survivor() {
+probe_surviving_server() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
@@ -963,42 +983,43 @@ probe_survivor() {
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
 exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+  if has_marker_file "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
   local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
     directory="${directory##*/}"
     PLAN="${directory%-*}"
   fi
 }
 
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+select_latest_recovery_dir() {
   local directory latest=1
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -1007,20 +1028,20 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
+# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+select_current_recovery_dir() {
+  use_plan_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
 # The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
 # start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
 # RUN_DIR to free space never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
-require_matching_incident() {
+require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
@@ -1061,7 +1082,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -1076,19 +1097,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
 # Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
 # Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
+get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -1096,22 +1118,22 @@ get_current_run() {
 }
 
 # Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
+is_recovery_in_state() {
   local state
   state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
   local stage
   stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
-has_started() { has_stage started finished; }
+has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 8. Swarm ========================================================================================================
 
@@ -1120,11 +1142,11 @@ has_started() { has_stage started finished; }
 announce_swarm_action() {
   case "${SWARM_ACTION}" in
     revive)
-      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
-      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      announce_planned_effect Swarm "is revived, which restarts every container on ${HOST}"
+      announce_planned_effect Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
       ;;
-    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
-    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+    keep) announce_planned_effect Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_planned_effect Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
   esac
 }
 
@@ -1152,7 +1174,7 @@ has_too_few_managers() {
 
 # Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
 # port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_revival() {
+needs_swarm_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
   leader=$(probe_swarm_leader) || abort
@@ -1168,7 +1190,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -1179,7 +1201,7 @@ is_manager_majority() {
 
 # Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_safe_revival() {
+require_swarm_safe_to_reinit() {
   local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
@@ -1226,7 +1248,7 @@ docker_retry() {
     reported='yes'
     sleep 3
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
@@ -1235,7 +1257,7 @@ docker_retry() {
 # Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
@@ -1257,13 +1279,13 @@ probe_replicas() {
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Prints elected or none. Without a leader, Docker says so or hangs.
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
 probe_swarm_leader() {
   local error status=0
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -1281,8 +1303,8 @@ require_swarm_leader() {
 # == credentials.sh
 
 # Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
@@ -1310,24 +1332,25 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
+is_file_truncated() {
   local file="$1" ending="$2"
   local text
   [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
   [[ ! "${text}" =~ ${ending} ]]
 }
 
-# The password goes into the environment, because any user can read a command line.
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
 load_credentials() {
   local directory="$1"
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
@@ -1343,7 +1366,7 @@ load_credentials() {
 # == machine.sh
 
 # Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
+require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
@@ -1353,13 +1376,13 @@ require_this_machine() {
 
 require_host_address() {
   local translation
-  if has_address "${ADDRESS}"; then return; fi
+  if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
+    translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
   fi
-  require_hairpin
+  require_hairpin_nat
 }
 
 # Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
@@ -1423,7 +1446,7 @@ probe_remote_service() {
 # running on the wrong machine, or on one that has moved. So the operator lists such addresses in
 # /etc/plan-nat-addresses.
 
-list_translated_addresses() {
+list_nat_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
@@ -1435,8 +1458,8 @@ list_translated_addresses() {
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
@@ -1445,7 +1468,7 @@ is_own_address() {
   return 1
 }
 
-describe_declaring_translation() {
+print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
@@ -1453,7 +1476,7 @@ describe_declaring_translation() {
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
 # and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
 # listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
+require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
   if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
@@ -1468,7 +1491,8 @@ require_hairpin() {
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
 # restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
-# Prints the spec of a service if this command is an update of it that must not be repeated.
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
@@ -1476,7 +1500,7 @@ get_spec_before_update() {
 }
 
 # Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
+probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
@@ -1498,7 +1522,7 @@ probe_docker_result() {
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not.
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1525,11 +1549,11 @@ get_data_digest() {
   fi | sort | sha256sum
 }
 
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
 # ==== 4. Service ======================================================================================================
@@ -1542,7 +1566,7 @@ probe_service_node() {
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
     | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
@@ -1559,7 +1583,7 @@ probe_node() {
 # == settings.sh
 # A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
 
-# Prints the settings that Docker knows now, as JSON.
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
   local docker_root state=''
   docker_root=$(get_docker_info .DockerRootDir) || return
@@ -1569,13 +1593,14 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
+# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
+# recovery saved before it left the old Swarm, and the running Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
       get_archived_swarm_settings
-      get_recorded .swarm
+      get_backup_metadata .swarm
       if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
@@ -1584,7 +1609,7 @@ load_swarm_settings() {
 
 get_archived_swarm_settings() {
   local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
   timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
@@ -1601,7 +1626,7 @@ get_archived_swarm_settings() {
 
 # Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
+is_file_system_responding() {
   local path="$1"
   local status=0 killed=137
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
@@ -1627,9 +1652,9 @@ list_archives() {
 # The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
 # host's archive.
 
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
@@ -1673,7 +1698,7 @@ jq_swarm_settings() {
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 #
 # Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
-# State in $RUN_DIR: id, revision
+# State in $RUN_DIR: revision
 
 # == quorum.sh
 # Verifies that quorum is really lost, before a recovery creates a new cluster.
@@ -1686,9 +1711,9 @@ jq_swarm_settings() {
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
-assess_survey() {
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
+assess_quorum_from_probes() {
   local host result
   result=$(
     for host in "${SERVERS[@]}"; do
@@ -1702,10 +1727,10 @@ assess_survey() {
 # to 4 repeats this check, because a fenced host may have come back.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  require_silent_former_addresses "${seconds}"
+  require_no_etcd_at_old_addresses "${seconds}"
   require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_started; then
+  if ! has_started_restored_cluster; then
     revision=$(<"${RUN_DIR}/revision")
     require_highest_revision "${revision}"
   fi
@@ -1714,14 +1739,14 @@ require_no_other_cluster() {
 # Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
-  survey_servers "$@"
+  probe_etcd_servers "$@"
   if is_one_of unknown "${STATE_OF[@]}"; then
     sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
+    probe_etcd_servers "$@"
   fi
-  assess_survey
+  assess_quorum_from_probes
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
@@ -1736,14 +1761,14 @@ require_no_leader() {
 # Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  assess_quorum_from_probes
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
 # it to be fenced, or keep it stopped.
-require_known_server() {
+require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
@@ -1755,8 +1780,8 @@ require_known_server() {
 require_highest_revision() {
   local revision="$1"
   local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
+  if has_marker_file id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
@@ -1771,28 +1796,28 @@ require_highest_revision() {
 # ==== 2. Addresses ====================================================================================================
 
 # == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
-require_silent_former_addresses() {
+require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -1809,11 +1834,12 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or silent: whether the member at a client URL has a leader.
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
@@ -1854,22 +1880,22 @@ get_revision_from_peer() {
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
   echo unreachable
 }
 
-probe_server_at() {
+probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
   has_leader=$(probe_leader "${client_url}") || return
@@ -1888,12 +1914,12 @@ probe_server_at() {
 }
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
+probe_etcd_servers() {
   local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
   if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -1909,7 +1935,7 @@ describe_server() {
 }
 
 # Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
+get_other_servers_in_state() {
   local state="$1"
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -1921,8 +1947,9 @@ get_other_servers_in() {
 
 # == new-addresses.sh
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1930,30 +1957,31 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
   done
   # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
   done
 }
 
-require_valid_move() {
+require_valid_new_address() {
   local host="$1" address="$2"
   local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
   if [[ -z "${known}" ]]; then
     die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
   elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
   elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
   # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
@@ -1969,9 +1997,9 @@ require_valid_move() {
 
 record_new_addresses() {
   local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
 has_moved() {
@@ -1979,12 +2007,12 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
@@ -2006,7 +2034,7 @@ api_request() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -2020,7 +2048,8 @@ probe_api() {
 # == assess-survey.jq
 
 # Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints VERDICT;HOSTS;TALLY.
+# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
+# that result, and a phrase that says how many voting members can run.
 jq_assess_survey() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
@@ -2044,7 +2073,9 @@ jq_assess_survey() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2068,22 +2099,22 @@ jq_assess_survey() {
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
@@ -2094,8 +2125,8 @@ read_records_below() {
 # Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
 # with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
 # Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2118,7 +2149,7 @@ jq_decode_records() {
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -2141,24 +2172,24 @@ get_key_root() {
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
-list_recorded_holds() {
+list_recorded_promotion_holds() {
   local records="$1"
-  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
-# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
+# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
 # the nodes of those instances are about to be held again.
-list_active_holds() {
+list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
-    list_recorded_holds "${records}"
+    list_recorded_promotion_holds "${records}"
   else
     jq -r '.holds | keys[]' <<<"${records}"
   fi
 }
 
-list_local_holds() {
+list_promotion_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
@@ -2173,9 +2204,9 @@ announce_held_nodes() {
   local holds="$1"
   local scope
   for scope in ${holds}; do
-    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+    announce_planned_effect "${scope}" 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
   done
-  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+  if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
 }
 
 # #### Rarer paths #####################################################################################################
@@ -2185,10 +2216,10 @@ announce_held_nodes() {
 # == etcd-client.sh
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -2200,7 +2231,7 @@ get_stored_value() {
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet) || return
+  listing=$(docker_retry node ls --quiet)
   mapfile -t ids <<<"${listing}"
   docker_retry node inspect "${ids[@]}"
 }
@@ -2208,23 +2239,26 @@ get_nodes() {
 # ==== 8. Swarm ========================================================================================================
 
 # == gossip.sh
-# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
+# databases off from those on other hosts for up to 90 s.
 #
 # A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
 # reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
 # announcement.
 
-# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
+# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
+# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
 mute_gossip() {
-  if ! has_port_rules; then return 0; fi
+  if ! has_port_routing_rule_support; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
   # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
   if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
 }
 
-# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
-has_port_rules() {
+# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
+# port, and would drop every packet.
+has_port_routing_rule_support() {
   local release
   release=$(uname -r) || abort
   [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
@@ -2238,17 +2272,18 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Also asks the kernel, because a script that was killed may have left the rule behind.
+# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
+# earlier script that was killed may have left the rule behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
 }
 
 # == revival.sh
 
-require_no_foreign_mark() {
+require_no_other_recovery_in_swarm() {
   local own_node marks
   own_node=$(get_docker_info .Swarm.NodeID)
   marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
@@ -2270,7 +2305,7 @@ revive_swarm() {
   listing=$(
     jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
   )
   mapfile -t settings <<<"${listing}"
   # When: the Swarm has other nodes that may have survived
@@ -2280,7 +2315,7 @@ revive_swarm() {
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
+    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
@@ -2290,9 +2325,9 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
-  # stop that host's Control Plane, so check for the other recovery's mark.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
+  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
 # Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
@@ -2342,14 +2377,14 @@ get_swarm_setting() {
 # among several interfaces by itself.
 get_address_behind_nat() {
   local address="$1"
-  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
 }
 
 # == revival-addresses.jq
 
-# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
-# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
-# listens on $interface instead.
+# Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
+# the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
+# node that listened on all addresses listens on $interface instead.
 jq_revival_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
@@ -2391,12 +2426,12 @@ list_databases() { get_databases | jq -r '.[].id'; }
 # They include private keys.
 get_database_resources() {
   local database="$1"
-  get_stored_value "/resource_state/${database}" \
+  get_control_plane_etcd_value "/resource_state/${database}" \
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
 # Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
+list_instances_without_data() {
   local database="$1"
   local instance directory
   get_database_resources "${database}" \
@@ -2419,7 +2454,7 @@ list_stopped_instances() {
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-die_unreadable() {
+die_database_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
@@ -2452,9 +2487,9 @@ list_local_instances() {
 # Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
 # etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
 # the newest commits.
-note_unknown_instances() {
+warn_of_instances_not_in_backup() {
   local instances unknown scope instance note
-  instances=$(read_records | jq -c .instances)
+  instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
     4<<<"${instances}")
@@ -2468,10 +2503,10 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
-describe_created_database() {
+describe_database_not_in_backup() {
   local database="$1"
   local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
+  stop_advice=$(describe_how_to_stop_instances "${database}")
   echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
@@ -2480,18 +2515,18 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 # error, because the recovery must continue either way. Verification compares them again when all hosts are back.
 report_database_drift() {
   local unknown known database lost advice
-  set_marker from-backup
-  note_unknown_instances
+  create_marker_file from-backup
+  warn_of_instances_not_in_backup
   if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
     warn 'could not compare the deployed databases with the backup. Verification will try again'
     return 0
   fi
   for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
+    advice=$(describe_database_not_in_backup "${database}")
     warn "database ${database} was ${advice}"
   done
   for database in ${known}; do
-    if ! lost=$(list_lost_instances "${database}"); then
+    if ! lost=$(list_instances_without_data "${database}"); then
       warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
     elif [[ -n "${lost}" ]]; then
       warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
@@ -2524,7 +2559,7 @@ list_deployed_databases() {
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
-describe_stopping_instances() {
+describe_how_to_stop_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
@@ -2533,27 +2568,28 @@ describe_stopping_instances() {
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
 # but cannot deploy them again by itself: every update needs a running primary.
 
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+# Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
+# causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
+# later.
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
+  # Map each host to its Swarm node id. Skip hosts that have not returned, whose ids still belong to the old Swarm.
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
     ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
+    recreate_database_swarm_objects "${database}" "${nodes}"
   done
-  repin_database_services "${nodes}"
+  update_service_node_constraints "${nodes}"
 }
 
 # Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
 # new Swarm node id, but its services are still pinned to the old id and cannot start.
-repin_database_services() {
+update_service_node_constraints() {
   local nodes="$1"
   local changes service old_constraint new_constraint
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
@@ -2567,10 +2603,10 @@ repin_database_services() {
   done <<<"${changes}"
 }
 
-restore_database() {
+recreate_database_swarm_objects() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')
@@ -2651,11 +2687,12 @@ jq_build_swarm_requests() {
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
-# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -2674,54 +2711,57 @@ stop_child_scripts() {
 }
 
 # == consequences.sh
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
-# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
-# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
-announce_consequence() {
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. Subjects with the same `outcome` share a line in the prompt.
+announce_planned_effect() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
     add_to_summary "Consequence: ${subject} ${outcome}"
-  elif ! is_held_to_confirmation; then
+  elif ! has_operator_confirmed_script; then
     return 0
   elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
-    request_option --confirm ''
+    request_prompt_for_option --confirm ''
     exit 75
   fi
 }
 
-# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
-# confirmation of phase 1 instead, and a child script by that of the script that starts it.
-is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible() {
+add_irreversible_effect() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
-print_detail() {
+print_dry_run_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
 
-get_existing_parent() {
+get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
 }
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -2731,8 +2771,8 @@ has_any_file() {
 }
 
 # Requires that the data is writable, and has no symlink or mount point in it.
-# Data is set aside by renaming, which is atomic only within one writable file system.
-require_renamable_data() {
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
@@ -2740,7 +2780,7 @@ require_renamable_data() {
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_obstructing_mounts
+    get_mounts_blocking_rename
   )
   if [[ -n "${obstacles}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
@@ -2755,7 +2795,7 @@ require_renamable_data() {
 
 # Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
 # because databases and backups may have their own disks.
-get_obstructing_mounts() {
+get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
     printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
@@ -2777,8 +2817,8 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -2786,9 +2826,9 @@ has_generated_config() {
 }
 
 # == failures.sh
-# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
-# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
-# function that a condition calls, so each read in such a function has to check its own status.
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -2798,18 +2838,18 @@ abort() {
   report_failed_read "${status}" "${BASH_LINENO[0]}"
 }
 
-# Succeeds for the statuses with which `die` exits, once it has reported an error.
-is_reported() {
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
   local status="$1"
   ((status >= 64 && status <= 78))
 }
 
-# Exits, and says what could not be read and what is left undone.
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
-  if is_reported "${status}"; then exit "${status}"; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
@@ -2836,74 +2876,78 @@ is_true() {
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
-  has_status 1 || abort
+  has_exit_status 1 || abort
   return 1
 }
 
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
-has_status() {
+has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
-# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
-# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
-# error, programs often go on to blame their input.
-has_answered() {
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
-  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
   [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-is_fault_of_machine() {
+is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
   local others='no space left|disk quota exceeded|read-only file system|too many open files'
   [[ "${output,,}" =~ ${memory}|${others} ]]
 }
 
-is_access_failure() {
+is_permission_or_io_error() {
   local output="$1"
   local pattern='permission denied|operation not permitted|input/output error|stale file handle'
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
-# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
-  if is_fault_of_machine "${output}"; then
+  if is_out_of_resources_error "${output}"; then
     die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
       'check free -m, df and ulimit -a, then run this script again'
   fi
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered, and otherwise reports its failure.
-check_answer() {
+# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
+# failure.
+report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
-# (see has_answered). Any other failure ends the script.
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
-get_response() {
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -2911,20 +2955,21 @@ get_response() {
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
-# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
   (
-    report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
     echo "$!" >"${SCRATCH}/heartbeat.pid"
   )
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
@@ -2943,7 +2988,7 @@ stop_heartbeat() {
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
 # `question` suspends the reports during a prompt.
-report_silence() {
+print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
     status=0
@@ -2984,14 +3029,14 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
@@ -3010,7 +3055,7 @@ get_ip_addresses() {
   elif entries=$(with_timeout 10 getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    has_status "${not_found}" || has_status "${timed_out}"
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
 }
 
@@ -3020,12 +3065,12 @@ is_ip_address() {
   [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
 }
 
-is_same_family() {
+is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-has_address() {
+has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
@@ -3050,8 +3095,8 @@ get_route() {
   fi
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
   local url="$1" address="$2"
   if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
@@ -3081,29 +3126,31 @@ is_listening() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
-name_if_listening() {
+print_endpoint_if_listening() {
   local seconds="$1" endpoint="$2"
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
-is_peer_failure() {
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
+is_http_or_network_error() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
   local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
@@ -3130,7 +3177,7 @@ set_option() {
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
   case "${placeholder}" in
-    *FILE) # the script changes its working directory
+    *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
@@ -3150,7 +3197,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of these flags that were given, and their values, one word per line.
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -3191,10 +3238,11 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -3208,30 +3256,31 @@ warn() {
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Tells recover.sh to prompt the operator for an option after this script has exited.
-request_option() {
+request_prompt_for_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice, except under recover.sh, whose final summary gives the advice instead.
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
 advise() {
   local text="$1"
-  if is_guided; then debug "${text}"; else info "${text}"; fi
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -3278,7 +3327,7 @@ freeze_process_tree() {
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)" || return
+  commands+="|$(get_service_command_pattern)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -3290,13 +3339,13 @@ add_sudo() {
 # == swarm/sudo.sh
 
 # Prints a pattern for the commands that manage services, which need root.
-get_service_commands() {
+get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
 }
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
-# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -3310,10 +3359,11 @@ with_timeout() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
+  # exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
 
@@ -3344,21 +3394,21 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
-# not help.
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits after a timeout, and first suggests waiting longer.
-die_waiting() {
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
     "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
 }
 
-# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
@@ -3374,7 +3424,7 @@ get_deadline() {
 
 # == tools.sh
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
@@ -3388,7 +3438,7 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -3398,7 +3448,7 @@ use_bundled_tools() {
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
 # 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
-require_reviewed_tools() {
+require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
   if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
@@ -3406,7 +3456,7 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
@@ -3468,12 +3518,12 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
+  if ! has_support_for_options df --output=avail / || ! has_support_for_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
 # like a lock conflict or a damaged file, so this check comes first.
@@ -3499,18 +3549,19 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  announce_part # the last step may have started another script
+  print_review_section_title # the last step may have started another script
   log "== ${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_detail "  ${title}"
-    for line in "${plan[@]}"; do print_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
-    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
@@ -3518,10 +3569,11 @@ step() {
   fi
 }
 
-# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
-announce_part() {
+# When recover.sh runs this script, prints the title of the section of REVIEW.html that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
   local last
-  if ! is_guided; then return 0; fi
+  if ! is_run_by_recover_sh; then return 0; fi
   last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
   if [[ "${last}" == "${PART}" ]]; then return 0; fi
   print_line "Part: ${PART}"
@@ -3530,7 +3582,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # for the ERR trap
+  local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -3539,11 +3591,11 @@ run() {
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
-report_failure() {
+report_failed_command() {
   local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if is_reported "${status}"; then exit "${status}"; fi
-  if is_guided; then retry='run recover.sh again'; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
@@ -3566,24 +3618,24 @@ clean_up() {
   trap - ERR
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
-  if ((status == 70)); then status=1; fi # see `die`
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
   log "exit status ${status}"
-  rm -rf -- "${SCRATCH:?}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
 # Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
 # killed while a tool that it started keeps running, no new run can start until that tool has exited.
-enter_data_dir() {
+lock_and_enter_data_dir() {
   local directory
-  directory=$(get_existing_parent "${DATA_DIR}")
-  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
@@ -3597,11 +3649,11 @@ enter_data_dir() {
 }
 
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
-start_log() {
+move_log_to_disk() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
     mkdir -p -- "${DATA_DIR}"
-    enter_data_dir
+    lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
@@ -3609,11 +3661,11 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
-# statement of what cannot be undone. This applies only to scripts that describe their consequences.
-assess_consequences() {
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
-  if is_dry_run || is_held_to_confirmation; then
+  if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
     describe_consequences
   fi
@@ -3628,32 +3680,33 @@ main() {
 
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   start_heartbeat
-  announce_part
+  print_review_section_title
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock
-  enter_data_dir
+  lock_and_enter_data_dir
   use_bundled_tools
   load_new_addresses .
   preflight
-  assess_consequences
+  assess_planned_effects
 
   if is_dry_run; then
-    print_detail 'Preflight checks passed. With --apply, this script will:'
+    print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
     add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
-  start_log "$*"
+  move_log_to_disk "$*"
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
@@ -3665,7 +3718,7 @@ shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
-RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -35,41 +35,41 @@
 #   leave_old_cluster:
 #       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
-#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:9
+#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:10
 #       chown ... certificates  (an empty directory, for the Control Plane to fill)  @make_credentials_synchronous:9
 #       write ./generated.config.json  (a placeholder, for the Control Plane to fill)  @make_credentials_synchronous:13
 #       chown ... generated.config.json  @make_credentials_synchronous:15
 #       chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)  @make_credentials_synchronous:18
 #   tag_own_image:
-#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #   ONLY ON RARER PATHS
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
-#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @resign_as_manager:11
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
+#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @demote_own_swarm_manager:11
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]  @leave_swarm:2
 #       POST http://docker/swarm/join  (on Docker's socket)  @join_swarm:16
-#   adopt_service:  [rarely, if this machine is a new Swarm node]
+#   pin_service_to_new_node:  [rarely, if this machine is a new Swarm node]
 #       docker service update ... --constraint-add node.id==<node> control-plane_host-2  @pin_service:14
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
 #   leave_old_cluster:
-#       etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  @record_incident:3
+#       etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  @save_recovery_status_to_etcd:3
 #       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
 #   apply_new_address:  [rarely, if this host has moved]
-#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:10
-#   repoint_instances:  [rarely, if this host or the recovery host has moved]
-#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @repoint_instance:8
+#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:11
+#   update_all_patroni_addresses:  [rarely, if this host or the recovery host has moved]
+#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:8
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
 #   start_member:
-#       docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:8
+#       docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:9
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
-#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:11
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @update_service_node_constraints:11
 #   report_database_drift:  [rarely, if a backup is restored]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:14
-#   clear_dropped_instances:  [rarely, if this host is back after its instances were dropped]
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_instances_not_in_backup:14
+#   move_dropped_instances_aside:  [rarely, if this host is back after its instances were dropped]
 #       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:13
-#       etcdctl put plan-recovery/cleared/host-2  @record_cleared_host:3
+#       etcdctl put plan-recovery/cleared/host-2  @record_host_cleared_of_old_data:3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -83,7 +83,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PART='Restoring quorum'
+readonly PART='Rejoining hosts'
 readonly HOST='host-2'
 declare ADDRESS='192.168.104.2'
 readonly MACHINE_ID=''
@@ -152,8 +152,8 @@ declare IRREVERSIBLE='promoting a database replica that was waiting for this hos
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  require_this_machine
-  require_sound_machine
+  require_expected_host_and_tools
+  require_working_disk_and_clock
   require_commands 'etcdctl'
   require_api_certificates
   require_credentials "${DATA_DIR}" "${REJOIN_ADVICE}"
@@ -162,22 +162,22 @@ preflight() {
   load_host_entries
   require_free_address
   wait_for "${DEADLINE_ETCD}" 'the member list' "run triage.sh on ${RECOVERY_HOST}" \
-    'voter|learner|absent' probe_membership "${HOST}"
+    'voter|learner|absent' probe_etcd_member_role "${HOST}"
   MEMBERSHIP="${LAST_STATE}"
   if [[ "${MEMBERSHIP}" == 'voter' ]]; then
-    exit_if_back
+    exit_if_already_rejoined
     require_data_of_this_recovery
   else
-    require_reattachable_entry
+    require_reattachable_host
     require_no_other_learner
     report_old_cluster
   fi
   BACKUP_RECOVERY_ID=$(etcdctl_timed get --print-value-only plan-recovery/from-backup)
-  require_renamable_data
-  require_service_as_planned "${DATA_DIR}"
+  require_movable_etcd_data
+  require_service_matches_inventory "${DATA_DIR}"
   require_synchronized_clock
   assess_swarm_membership manager
-  if ! is_new_node; then require_returning_placement; fi
+  if ! is_new_node; then require_own_service_placeable; fi
 }
 
 apply() {
@@ -186,53 +186,57 @@ apply() {
     step "6.1a Join the Swarm of ${RECOVERY_HOST}, which stops the containers of any other Swarm" join_swarm
   fi
   # Rarely: this machine is a new Swarm node
-  if is_new_node; then step "6.1a Pin ${SERVICE} to this node" adopt_service; fi
+  if is_new_node; then step "6.1a Pin ${SERVICE} to this node" pin_service_to_new_node; fi
   if [[ "${MEMBERSHIP}" != 'voter' ]]; then
     step "6.1a, 6.1b Stop ${SERVICE}, and move its etcd/ to ${DATA_DIR}/${RUN_DIR}/before" leave_old_cluster
   fi
   # Rarely: this host has moved
-  if is_relocating; then step "6.1c Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
+  if has_own_address_changed; then step "6.1c Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
   # Rarely: this host or the recovery host has moved
-  if must_repoint_instances; then step '6.1c Give the database instances here the new addresses' repoint_instances; fi
+  if must_update_patroni_addresses; then step '6.1c Give the database instances here the new addresses' update_all_patroni_addresses; fi
   step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_member
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
-  step '6.1f If the image of the Control Plane has only a digest here, give it its tag' tag_own_image
+  step '6.1f Tag the Control Plane image, if this host knows it only by digest' tag_own_image
   # Rarely: this machine is a new Swarm node
-  if is_new_node || has_marker new-node; then
+  if is_new_node || has_marker_file new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
   fi
   if [[ "${BACKUP_RECOVERY_ID}" == "${RECOVERY_ID}" ]]; then
     # Rarely: a backup is restored
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
-  assess_dropped_instances
+  check_pending_instance_cleanup
   # Rarely: this host is back after its instances were dropped
-  if [[ -n "${CLEARING_WORK}" ]]; then step '6.1f Set the data of dropped instances aside' clear_dropped_instances; fi
-  step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" start_promotions
+  if [[ -n "${PENDING_INSTANCE_CLEANUP}" ]]; then step '6.1f Set the data of dropped instances aside' move_dropped_instances_aside; fi
+  step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" run_promote_script_if_needed
 }
 
 describe_consequences() {
-  announce_consequence "${HOST}" 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
-  add_irreversible 'rejoining, after which there is no rollback'
+  announce_planned_effect "${HOST}" 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
+  add_irreversible_effect 'rejoining, after which there is no rollback'
   announce_swarm_membership
   if is_new_node; then announce_node_replacement "${HOST}"; fi
   announce_returning_instances
 }
 
-exit_if_back() {
-  if is_current_run && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi # steps may be left
-  if is_gate_open && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
+exit_if_already_rejoined() {
+  # Without a .done file, the last run was cut short.
+  if is_recovery_dir_current && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi
+  if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
 # Requires that a host that is already a voting member still has the disk with which it joined.
 require_data_of_this_recovery() {
-  if is_gate_open || { is_current_run && is_data_set_aside; } || has_joined "${HOST}" "${API_URL}"; then return; fi
-  die 78 "${HOST} is a voting member of the restored cluster, but not with this disk" \
+  if is_service_start_allowed || { is_recovery_dir_current && is_original_etcd_moved_aside; } \
+    || has_joined "${HOST}" "${API_URL}"; then
+    return
+  fi
+  die 78 "${HOST} is a voting member of the restored cluster, but it joined with a different disk" \
     "if it has just joined, run this script again in a minute. If that disk is lost, ${REJOIN_ADVICE}"
 }
 
 # Requires that the cluster still has this host's entry, from Control Plane 0.7 or later.
-require_reattachable_entry() {
+require_reattachable_host() {
   local mode
   if ! is_registered "${HOST}"; then
     die 78 "the cluster has no host entry for ${HOST}" 'join it as a new host: run ''if-needed/03-join-on-host-2.sh'
@@ -251,45 +255,47 @@ require_no_other_learner() {
   fi
 }
 
-# Reports any server that is still running the old cluster. The script continues despite this split brain, because
-# reattaching the old cluster's members is what ends it.
+# Reports any server that is still running the old cluster. The script continues despite this split brain, because the
+# way to end it is to reattach the old cluster's members.
 report_old_cluster() {
   local host
-  survey_non_members
+  probe_servers_outside_cluster
   for host in "${!STATE_OF[@]}"; do
     if [[ "${STATE_OF["${host}"]}" == 'serving' ]]; then report_split_brain "${host}"; fi
   done
 }
 
-adopt_service() {
-  begin_run
-  set_marker new-node
+pin_service_to_new_node() {
+  create_recovery_dir
+  create_marker_file new-node
   pin_service_here
 }
 
 leave_old_cluster() {
-  begin_run
-  end_decision "${HOST}"
-  close_gate
+  create_recovery_dir
+  forget_lost_host_decision "${HOST}"
+  block_service_start
   stop_returning_service
-  if is_data_set_aside; then
-    # An earlier attempt may just have been promoted from learner to voting member. Quorum then depends on this member,
-    # so it must restart with its current data. If etcd does not answer, assume that this is the reason.
-    MEMBERSHIP=$(probe_membership "${HOST}") || MEMBERSHIP='voter' # no answer suggests that quorum needs this host
+  if is_original_etcd_moved_aside; then
+    # An earlier run of this script may just have turned this host from a learner into a voting member. Quorum then
+    # depends on this host, so it must restart with its current data. If etcd does not answer, assume that this has
+    # happened.
+    MEMBERSHIP=$(probe_etcd_member_role "${HOST}") || MEMBERSHIP='voter' # no answer suggests that quorum needs this host
     if [[ "${MEMBERSHIP}" == 'voter' && -d etcd/member/wal ]]; then return; fi
   else
     run mkdir -p -- etcd # etcd/ may have been lost
   fi
-  set_marker cleared
-  keep_copies generated.config.json
+  create_marker_file cleared
+  copy_for_rollback generated.config.json
   set_aside etcd
   point_config_at_recovery_host
   make_credentials_synchronous
   remove_stale_learner "${HOST}"
 }
 
-# Sets the etcd mode in the Control Plane's generated configuration to `client`, with the recovery host as endpoint. A
-# Control Plane that starts as a server and finds this mode joins the cluster with its existing credentials.
+# Edits generated.config.json so that the Control Plane rejoins through the recovery host: sets the etcd mode to
+# `client`, with the recovery host as endpoint. A Control Plane that starts as a server and finds this mode joins the
+# cluster with its existing credentials.
 point_config_at_recovery_host() {
   jq -c --arg endpoint "${RECOVERY_ETCD}" '.etcd_mode = "client" | .etcd_client.endpoints = [$endpoint]' \
     generated.config.json >"${SCRATCH}/config"
@@ -302,11 +308,14 @@ point_config_at_recovery_host() {
 }
 
 start_member() {
-  begin_run
-  open_gate
+  local problem
+  create_recovery_dir
+  allow_service_start
   start_returning_service "${RECOVERY_ID}"
   if [[ "${LAST_STATE}" != 'serving' ]]; then
-    die_timed_out "${HOST} did not join: the state of its API is ${LAST_STATE}" \
+    problem="its API is ${LAST_STATE}"
+    if [[ "${LAST_STATE}" == 'silent' ]]; then problem='its API did not respond'; fi
+    die_timed_out "${HOST} did not join: ${problem}" \
       'make sure that every voting member is up, then run this script again for another attempt'
   fi
 }
@@ -319,30 +328,30 @@ start_member() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
 # Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
 # in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
+show_planned_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
+    print_dry_run_detail "    ${change}"
   done <<<"${listing}"
 }
 
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
+# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
+# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
+# step only when they are met.
+get_changes_from_script_header() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
     BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
@@ -379,7 +388,7 @@ fill_in_variables() {
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
 # Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
 # host with its new one.
@@ -398,31 +407,31 @@ replace_former_addresses() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: ETCDCTL_ENDPOINTS, FATE_OF, RECOVERY_ID, RUN_DIR
+# Sets: ETCDCTL_ENDPOINTS, LOST_HOST_ACTION_OF, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, fates, id
 # State in plan-recovery/, on disk or in etcd: incident, joined
 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-set_marker() {
+create_marker_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
 }
 
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
 # superseded, so they can no longer be resumed or rolled back.
-begin_run() {
+create_recovery_dir() {
   local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
+  if is_recovery_dir_current; then return; fi
+  if has_marker_file id; then
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -431,54 +440,57 @@ begin_run() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-open_gate() {
+allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
   run sync -- plan-recovery/joined
 }
 
-close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 # == decisions.sh
 # Remembers which hosts the operator has declared permanently lost.
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
 # A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
 # of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
+load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
-  declare -gA FATE_OF=()
+  declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
 }
 
-# Deletes the recorded decision to replace or retire a host. The decision must not apply to a host that has come back
-# after all, or to its replacement, which has the same name.
-end_decision() {
+# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
+# come back after all, or once a replacement with the same name has joined.
+forget_lost_host_decision() {
   local host="$1"
   local record
-  record=$(get_incident)
-  load_decisions "${record}"
-  if [[ -z "${FATE_OF["${host}"]:-}" ]]; then return 0; fi
-  unset 'FATE_OF[${host}]'
+  record=$(get_recovery_status_from_etcd)
+  load_lost_host_decisions "${record}"
+  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'LOST_HOST_ACTION_OF[${host}]'
   # Rarely: the host had been given up
-  publish_decisions
+  save_lost_host_decisions_to_etcd
 }
 
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
 
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
@@ -488,7 +500,7 @@ is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun rest
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
 #                                     listed with `repair:` still needs a decision from the operator
 
-get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
@@ -511,24 +523,26 @@ kill_containers() {
   local containers id
   containers=$(get_containers)
   # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
     stopped get_service_state
 }
 
-# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
+# Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
+# no Swarm manager: the service's gate (a bind mount of a missing directory) keeps Swarm from restarting it.
 # When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
-# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
+# Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
+# caller must first open the gate, by creating the directory without which the service cannot start.
 start_returning_service() {
   local recovery_id="$1"
   local replicas
-  # Swarm starts a gated service by itself, but a rollback may have scaled it down.
-  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a manager can ask
+  # Swarm starts the service by itself once the gate directory exists, unless a rollback has scaled the service to 0.
+  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
+  if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
@@ -537,14 +551,19 @@ start_returning_service() {
   fi
 }
 
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
+# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
+# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
+# error yet.
 require_no_service_error() {
   local service="$1"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
     | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
@@ -595,8 +614,8 @@ set_aside() {
   done
 }
 
-# Like set_aside, but leaves the entries in place.
-keep_copies() {
+# Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
+copy_for_rollback() {
   local name
   run mkdir -p -- "${RUN_DIR}/before"
   for name in "$@"; do
@@ -616,7 +635,7 @@ copy_atomically() {
 # Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
 # aside. This also works in a cluster that has kept its quorum.
 #
-# Sets: CLEARING_WORK
+# Sets: PENDING_INSTANCE_CLEANUP
 # State in plan-recovery/, on disk or in etcd: cleared
 
 # == credentials.sh
@@ -671,7 +690,7 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 remove_stale_learner() {
   local host="$1"
   local ids id
-  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  ids=$(get_etcd_members_of_host "${host}" | awk '$3 == "learner" { print $1 }')
   # Rarely: a failed join has left a learner
   # Change: etcdctl member remove <learner>
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
@@ -682,19 +701,23 @@ report_fault_tolerance() {
   local state
   state="${count} of ${#SERVERS[@]} servers are voting members"
   if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
-  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count < 3)); then
+    state+='; the cluster cannot survive another server failure'
+  else
+    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
+  fi
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
-  # under recover.sh, only the final verification warns about it.
-  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
+  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
+  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -705,10 +728,10 @@ get_key_root() {
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -716,7 +739,6 @@ get_stored_value() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in $RUN_DIR: from-backup
 # State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
 
 # == relocation.sh
@@ -724,7 +746,7 @@ get_stored_value() {
 
 # Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
 # If this host has moved, Patroni advertises an address at which its instance cannot be reached.
-must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
 # ==== 13. Hosts =======================================================================================================
 
@@ -734,7 +756,7 @@ verify_rejoined_server() {
   local count
   flush_credentials
   wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
-    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_etcd_member_role "${HOST}"
   wait_for_healthy_hosts "${HOST}"
   count=$(get_voters | wc -l)
   report_fault_tolerance "${count}"
@@ -747,7 +769,7 @@ verify_rejoined_server() {
 wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
     die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
       'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
   fi
@@ -756,11 +778,11 @@ wait_for_healthy_hosts() {
 # Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
 # dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
 # answer on its own API.
-probe_hosts() {
+probe_health_of_hosts() {
   local since="$1"
   local statuses
   statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
-  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
 probe_host_health() {
@@ -778,8 +800,8 @@ probe_host_health() {
   fi
 }
 
-# Reads states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # ==== 8. Swarm ========================================================================================================
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
@@ -804,9 +826,9 @@ probe_own_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
-# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
-# warning, because most hosts have a registry.
+# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
+# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
+# only a warning, because most hosts have a registry.
 tag_own_image() {
   local image
   if image=$(retry_once probe_own_image); then
@@ -816,7 +838,8 @@ tag_own_image() {
   fi
 }
 
-# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
+# because the operator may have pulled that image for an upgrade.
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
@@ -859,38 +882,39 @@ has_tag() {
 # that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
-# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
-# no record, because the re-add script runs there and inspects the disk itself.
-list_clearing_work() {
+# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
+# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
+# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
+# re-add script runs there and inspects the disk itself.
+list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_directories "${records}"
+    list_dropped_instance_directories "${records}"
   else
     jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
-# because a removal is recorded before its request is sent, and so may never have happened.
-list_dropped_directories() {
+# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
+# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
+list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
   databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
   for database in ${databases}; do
     directories=$(list_instance_directories)
-    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
     jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
       <<<"${spec:-null}" || return
   done
 }
 
-# Sets CLEARING_WORK, which is empty unless this host still has to set dropped instances aside, or to record that it
-# has.
-assess_dropped_instances() {
+# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside,
+# or to confirm in etcd that it has done so.
+check_pending_instance_cleanup() {
   local records
-  records=$(read_records)
-  CLEARING_WORK=$(list_clearing_work "${records}")
+  records=$(read_etcd_database_state)
+  PENDING_INSTANCE_CLEANUP=$(list_pending_instance_cleanup "${records}")
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -908,22 +932,22 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
@@ -934,8 +958,8 @@ read_records_below() {
 # Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
 # with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
 # Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -956,8 +980,8 @@ jq_decode_records() {
 
 # == list-waiting-databases.jq
 
-# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
-# nothing if $host has already recorded that it has moved the data of those instances aside.
+# Reads the result of read_etcd_database_state, and prints the databases from which an instance on $host has been
+# dropped. Prints nothing if $host has already recorded that it has moved the data of those instances aside.
 jq_list_waiting_databases() {
   jq '
     select(.cleared[$host] == null and .removed != {})
@@ -979,7 +1003,7 @@ list_instance_directories() {
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
-die_unreadable() {
+die_database_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
@@ -1008,9 +1032,9 @@ jq_list_dropped_directories() {
 # == promote-script.sh
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
-# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
-start_promotions() {
+# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
+# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
+run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
@@ -1031,7 +1055,7 @@ run_promote_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the promote script has printed its own error
 }
 
 # #### Checks ##########################################################################################################
@@ -1041,7 +1065,7 @@ run_promote_script() {
 # == machine.sh
 
 # Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
+require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
@@ -1051,13 +1075,13 @@ require_this_machine() {
 
 require_host_address() {
   local translation
-  if has_address "${ADDRESS}"; then return; fi
+  if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
+    translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
   fi
-  require_hairpin
+  require_hairpin_nat
 }
 
 # Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
@@ -1079,37 +1103,37 @@ require_service_manager() { require_commands 'docker'; }
 
 # Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
 # cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
-require_service_as_planned() {
+require_service_matches_inventory() {
   local container service
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
-    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
-    # checks it again in require_startable_service.
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
-  require_container_as_planned "${container}"
+  require_container_matches_inventory "${container}"
 }
 
 # Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
-require_container_as_planned() {
+require_container_matches_inventory() {
   local container="$1"
   local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_planned_data_dir "${container}" "${environment}"
+  require_data_dir_matches_inventory "${container}" "${environment}"
   config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
 # Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
 # that parent, the inventory's path is still mounted, but may contain an old copy.
-require_planned_data_dir() {
+require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
   path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
@@ -1125,7 +1149,7 @@ require_planned_data_dir() {
 }
 
 # Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
-require_planned_ports() {
+require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
   local -A planned=([http.port]="${API_URL##*:}")
@@ -1148,14 +1172,14 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
   path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   map_container_paths "${mounts}" <<<"${path}"
 }
 
-has_data_dir_among() {
+has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
   data_dir=$(realpath -m -- "${DATA_DIR}") || abort
@@ -1173,7 +1197,7 @@ has_data_dir_among() {
 # running on the wrong machine, or on one that has moved. So the operator lists such addresses in
 # /etc/plan-nat-addresses.
 
-list_translated_addresses() {
+list_nat_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
@@ -1185,8 +1209,8 @@ list_translated_addresses() {
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
@@ -1195,7 +1219,7 @@ is_own_address() {
   return 1
 }
 
-describe_declaring_translation() {
+print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
@@ -1203,7 +1227,7 @@ describe_declaring_translation() {
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
 # and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
 # listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
+require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
   if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
@@ -1217,9 +1241,10 @@ require_hairpin() {
 # == swarm/power-cut.sh
 
 # Requires that Docker can write its state, and that the clock fits its Swarm certificate.
-# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
-# The argument is `revival` in the script that can revive the Swarm.
-require_sound_machine() {
+# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
+# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
+# init --force-new-cluster", which renews an expired certificate.
+require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
@@ -1227,18 +1252,18 @@ require_sound_machine() {
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
     warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
     return
   fi
-  require_clock_within "${certificate}" \
+  require_clock_in_cert_validity "${certificate}" \
     'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
 # Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
 # certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
 # Docker cannot restart its manager with that certificate.
-can_renew_by_revival() {
+can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
   if ! is_certificate "${certificate}"; then return 1; fi
@@ -1250,17 +1275,18 @@ can_renew_by_revival() {
   is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
 }
 
-# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
-require_placement_here() {
+# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
+# Swarm would not start the service here. Takes the output of "docker service inspect".
+require_placement_matches_host() {
   local service="$1"
   local constraints
   if [[ "${service}" != *node.hostname* ]]; then return 0; fi
   constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_host_name_in "${constraints}"
+  require_hostname_constraints_met "${constraints}"
 }
 
-# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
-require_host_name_in() {
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
   local constraints="$1"
   local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
   if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
@@ -1270,16 +1296,16 @@ require_host_name_in() {
     if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
     wanted="${BASH_REMATCH[1]}"
     if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
       "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
   done <<<"${constraints}"
 }
 
 # Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
-require_returning_placement() {
+require_own_service_placeable() {
   local service
-  service=$(probe_own_service) || return 0 # only a manager with a leader can ask
-  require_placement_here "${service}"
+  service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
+  require_placement_matches_host "${service}"
 }
 
 # == power-cut.sh
@@ -1287,7 +1313,7 @@ require_returning_placement() {
 # report the real cause first.
 
 # Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
-require_clock_within() {
+require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
   if ! is_certificate "${certificate}"; then return 0; fi
@@ -1336,7 +1362,7 @@ docker_retry() {
     reported='yes'
     sleep 3
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
@@ -1345,7 +1371,7 @@ docker_retry() {
 # Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
@@ -1356,7 +1382,7 @@ get_docker_info() {
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
     id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
@@ -1371,7 +1397,8 @@ get_latest_container() {
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
 # restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
-# Prints the spec of a service if this command is an update of it that must not be repeated.
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
@@ -1379,7 +1406,7 @@ get_spec_before_update() {
 }
 
 # Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
+probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
@@ -1401,7 +1428,7 @@ probe_docker_result() {
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not.
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1437,7 +1464,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -1454,7 +1481,7 @@ api_query() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -1473,7 +1500,7 @@ read_host_entries() {
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
+  detect_new_server_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
@@ -1484,8 +1511,8 @@ load_host_entries() {
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the Swarm node that the cluster has on record for a host, or nothing.
-get_recorded_node() {
+# Prints the Swarm node ID in the Control Plane's entry for a host, or nothing.
+get_registered_swarm_node_id() {
   local host="$1"
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
 }
@@ -1554,24 +1581,25 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
+is_file_truncated() {
   local file="$1" ending="$2"
   local text
   [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
   [[ ! "${text}" =~ ${ending} ]]
 }
 
-# The password goes into the environment, because any user can read a command line.
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
 load_credentials() {
   local directory="$1"
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
@@ -1590,36 +1618,39 @@ load_credentials() {
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
 # Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
-  if is_in_state rolling-back; then
+  if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
 
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+is_recovery_dir_current() {
+  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
 
 # The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
 # start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
 # RUN_DIR to free space never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
@@ -1633,12 +1664,12 @@ require_restored_cluster() {
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
-  if ! is_own_recovery "${RECOVERY_ID}"; then
+  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
       "${finish}. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
+  require_matching_recovery_number
 }
 
 require_accepted_login() {
@@ -1651,7 +1682,7 @@ require_accepted_login() {
   fi
 }
 
-require_matching_incident() {
+require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
@@ -1683,18 +1714,18 @@ get_members() {
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
-# Prints the lines of get_members that belong to a server.
-get_members_of() {
+# Prints the etcd members that have a server's name or peer URL, in the format of get_members.
+get_etcd_members_of_host() {
   local host="$1"
   get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
-# Prints voter, learner or absent.
-probe_membership() {
+# Prints a server's role in the etcd cluster: voter, learner or absent.
+probe_etcd_member_role() {
   local host="$1"
   local entry role
-  entry=$(get_members_of "${host}" 2>/dev/null) || return
+  entry=$(get_etcd_members_of_host "${host}" 2>/dev/null) || return
   read -r _ _ role _ <<<"${entry}"
   echo "${role:-absent}"
 }
@@ -1744,7 +1775,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -1759,28 +1790,30 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
 # Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
+is_recovery_in_state() {
   local state
   state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1788,30 +1821,31 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
   done
   # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
   done
 }
 
-require_valid_move() {
+require_valid_new_address() {
   local host="$1" address="$2"
   local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
   if [[ -z "${known}" ]]; then
     die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
   elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
   elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
   # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
@@ -1827,7 +1861,7 @@ require_valid_move() {
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
-move_host() {
+set_host_address() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
   local -a names=()
@@ -1844,35 +1878,35 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
   while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
   done <<<"${host_states}"
 }
 
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
   for address in ${addresses}; do
     if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
   done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
 record_new_addresses() {
   local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
 has_moved() {
@@ -1880,12 +1914,12 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
@@ -1904,7 +1938,7 @@ require_free_address() {
   owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
     'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
   if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
-    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+    die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
   fi
 }
 
@@ -1931,7 +1965,7 @@ report_split_brain() {
 
 # == set-aside.sh
 
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # ==== 3. Cluster ======================================================================================================
 
@@ -1944,11 +1978,12 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or silent: whether the member at a client URL has a leader.
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
@@ -1989,22 +2024,22 @@ get_revision_from_peer() {
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
   echo unreachable
 }
 
-probe_server_at() {
+probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
   has_leader=$(probe_leader "${client_url}") || return
@@ -2023,12 +2058,12 @@ probe_server_at() {
 }
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
+probe_etcd_servers() {
   local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
   if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -2045,14 +2080,14 @@ describe_server() {
 
 # Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
 # running.
-survey_non_members() {
+probe_servers_outside_cluster() {
   local names host
   local -a outsiders=()
   names=$(get_members | awk '{ print $4 }')
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
   done
-  survey_servers "${outsiders[*]}"
+  probe_etcd_servers "${outsiders[*]}"
 }
 
 # ==== 4. Service ======================================================================================================
@@ -2060,7 +2095,7 @@ survey_non_members() {
 # == swarm/describe-planned-container.jq
 
 # Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# The source of a volume is a name, and its files are taken to be in Docker's default place.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
 jq_describe_planned_container() {
   jq '
     .[0].Spec.TaskTemplate.ContainerSpec
@@ -2077,7 +2112,7 @@ jq_describe_planned_container() {
 # == swarm/installation.sh
 # How the Control Plane is installed on this host: its version and the files that it reads.
 
-# Reads paths inside a container, and prints where its mounts put them on this host.
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
 map_container_paths() {
   local mounts="$1"
   jq -Rr --argjson mounts "${mounts}" '. as $path
@@ -2115,10 +2150,10 @@ assess_swarm_membership() {
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
-  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm: "docker info" can take 20 s
   fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
   IFS=, read -r node_state node known_managers <<<"${fields}"
-  manager=$(get_recorded_node "${RECOVERY_HOST}") || return
+  manager=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
   elif has_stale_swarm_address; then
@@ -2132,8 +2167,9 @@ probe_swarm_membership() {
   fi
 }
 
-# Succeeds if this machine is the only manager of its Swarm. That detects a second revival on this machine, which splits
-# off a separate Swarm with the same certificates. Docker reports the number of managers only if it has a leader.
+# Succeeds if this machine is the only manager of its Swarm. That happens if someone has also run "docker swarm init
+# --force-new-cluster" here, which splits off a separate Swarm with the same certificates. Docker reports the number of
+# managers only if it has a leader.
 is_only_manager() {
   is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
     <<<"${DOCKER_INFO}"
@@ -2176,23 +2212,23 @@ require_swarm_token() {
 
 announce_swarm_membership() {
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    announce_consequence "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
-    add_irreversible 'leaving that Swarm'
+    announce_planned_effect "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible_effect 'leaving that Swarm'
   elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
-    announce_consequence "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+    announce_planned_effect "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
   fi
 }
 
 announce_node_replacement() {
   local host="$1"
-  announce_consequence "${host}" 'takes the place of its former node in the Swarm'
-  add_irreversible "removing the former node of ${host} from the Swarm"
+  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
 # Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
 is_new_node() {
   local recorded
-  recorded=$(get_recorded_node "${HOST}") || abort
+  recorded=$(get_registered_swarm_node_id "${HOST}") || abort
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
@@ -2200,12 +2236,12 @@ is_new_node() {
 
 # == swarm/new-address.sh
 
-# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
-# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
-# not changed.
+# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
+# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
+# node's address is still valid if the Swarm runs on a separate network that has not changed.
 has_stale_swarm_address() {
   local address docker_root
-  is_relocating || return 1
+  has_own_address_changed || return 1
   address=$(get_docker_info .Swarm.NodeAddr) || abort
   if [[ -z "${address}" ]]; then
     docker_root=$(get_docker_info .DockerRootDir) || abort
@@ -2222,7 +2258,7 @@ has_stale_swarm_address() {
 # == settings.sh
 # A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
 
-# Prints the settings that Docker knows now, as JSON.
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
   local docker_root state=''
   docker_root=$(get_docker_info .DockerRootDir) || return
@@ -2269,17 +2305,17 @@ jq_swarm_settings() {
 
 announce_returning_instances() {
   local records consequences
-  records=$(read_records)
+  records=$(read_etcd_database_state)
   consequences=$(jq -r --arg host "${HOST}" \
     '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
-  announce_consequences "${consequences}"
-  announce_repointing
+  announce_planned_effects "${consequences}"
+  announce_restart_for_new_addresses
   announce_dropped_instances "${records}"
-  announce_promotion_work "${records}"
+  announce_pending_promotions "${records}"
 }
 
-announce_repointing() {
-  if must_repoint_instances; then announce_consequence "${HOST}" 'restarts its database instances with the new addresses'; fi
+announce_restart_for_new_addresses() {
+  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" 'restarts its database instances with the new addresses'; fi
 }
 
 # == cleared-hosts.sh
@@ -2287,11 +2323,11 @@ announce_repointing() {
 announce_dropped_instances() {
   local records="$1"
   local work directories
-  work=$(list_clearing_work "${records}")
+  work=$(list_pending_instance_cleanup "${records}")
   if [[ -z "${work}" ]]; then return 0; fi
-  directories=$(list_dropped_directories "${records}")
+  directories=$(list_dropped_instance_directories "${records}")
   announce_old_instances "${directories}"
-  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
+  announce_planned_effect "${HOST}" 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
 }
 
 # == old-instances.sh
@@ -2303,7 +2339,7 @@ announce_old_instances() {
   local directories="$1"
   local directory
   while IFS= read -r directory && [[ -n "${directory}" ]]; do
-    announce_consequence "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
+    announce_planned_effect "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
   done <<<"${directories}"
 }
 
@@ -2317,9 +2353,9 @@ announce_held_nodes() {
   local holds="$1"
   local scope
   for scope in ${holds}; do
-    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+    announce_planned_effect "${scope}" 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
   done
-  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+  if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
 }
 
 announce_unfinished_promotions() {
@@ -2327,20 +2363,20 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope}" 'resumes replication with any other node that is back'
+    announce_planned_effect "${scope}" 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
 }
 
-announce_promotion_work() {
+announce_pending_promotions() {
   local records="$1"
   local holds rejoining
-  holds=$(list_active_holds "${records}")
+  holds=$(list_active_promotion_holds "${records}")
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(.) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
-  announce_consequences "${rejoining}"
+    | "\(.) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
+  announce_planned_effects "${rejoining}"
 }
 
 # == promotion-hold.sh
@@ -2354,24 +2390,24 @@ announce_promotion_work() {
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
-list_recorded_holds() {
+list_recorded_promotion_holds() {
   local records="$1"
-  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
-# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
+# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
 # the nodes of those instances are about to be held again.
-list_active_holds() {
+list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
-    list_recorded_holds "${records}"
+    list_recorded_promotion_holds "${records}"
   else
     jq -r '.holds | keys[]' <<<"${records}"
   fi
 }
 
-list_local_holds() {
+list_promotion_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
@@ -2394,17 +2430,21 @@ get_service_spec() {
 
 # == swarm/gate.sh
 
-# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
-# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
-# the server as soon as the gate is open. Labels save the original settings for ungate_service.
-gate_service() {
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
+# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
+# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
+# settings are saved in labels, from which update_and_unblock_service restores them.
+block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits limit
+  local settings saved_delay delay mode limits active_gate limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
+  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
+  # schedule it, because that task now belongs to an earlier version of the service.
+  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
@@ -2420,7 +2460,8 @@ gate_service() {
 
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+# Puts a host's new IP address into the environment of its Swarm service. The Control Plane advertises the addresses in
+# its environment to etcd, and puts them into its certificate.
 set_service_address() {
   local host="$1" service="$2"
   local settings setting
@@ -2444,14 +2485,15 @@ restart_running_instance() {
   local containers id
   containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
   # Change: docker stop <container> (of that instance, if it is running)
-  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
-# not change when a host moves.
-admit_moved_hosts() { cat; }
+# Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
+# Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
+allow_new_addresses_in_pg_hba() { cat; }
 
-# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
+# Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
+# it contains only the instance's name on the database's network.
 renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
@@ -2467,7 +2509,7 @@ probe_node() {
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+# Constrains a service to run on the Swarm node of a replacement machine, and removes the old node from the Swarm.
 pin_service() {
   local service="$1" node="$2"
   local old_node constraints constraint
@@ -2502,7 +2544,8 @@ is_unknown_node() {
 
 # == swarm/readdress-environment.jq
 
-# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+# Reads a Control Plane's environment as NAME=VALUE lines. Prints the variables that need a new value when its host's IP
+# address changes from $former to $address.
 jq_readdress_environment() {
   jq '
     ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
@@ -2514,9 +2557,11 @@ jq_readdress_environment() {
 
 # == swarm/settings-before-gate.jq
 
-# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
-# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
+# Reads "docker service inspect", and prints the settings that block_start_until_recovered will override, so that they
+# can be restored later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the
+# current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted,
+# because a gated task keeps failing until its host has been recovered, and Swarm must keep retrying it.
+# The last field is the directory of the gate that the service already has, unless the service is scaled down.
 jq_settings_before_gate() {
   jq '
     .[0].Spec | [
@@ -2525,7 +2570,9 @@ jq_settings_before_gate() {
       ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
       (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
         "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")),
+      ([select(.Mode.Replicated.Replicas == 1).TaskTemplate.ContainerSpec.Mounts[]?
+        | select(.Target == "/plan-recovery").Source] | last // "")
     ] | join(";")' "$@"
 }
 
@@ -2533,24 +2580,24 @@ jq_settings_before_gate() {
 
 # == decisions.sh
 
-publish_decisions() {
+save_lost_host_decisions_to_etcd() {
   local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
+  entries=$(format_lost_host_decisions)
+  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
   local host entries=''
   for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
   done
   echo "${entries}"
 }
 
 # == incident.sh
 
-record_incident() {
+save_recovery_status_to_etcd() {
   local record="$1"
   # Change: etcdctl put plan-recovery/incident ...
   run etcdctl_timed put plan-recovery/incident "${record}"
@@ -2581,9 +2628,9 @@ list_archives() {
 # The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
 # host's archive.
 
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
@@ -2594,7 +2641,7 @@ get_recorded() {
 
 # Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
+is_file_system_responding() {
   local path="$1"
   local status=0 killed=137
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
@@ -2617,7 +2664,7 @@ join_swarm() {
   tag_own_image # leaving a Swarm removes the container that names the image
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    resign_as_manager
+    demote_own_swarm_manager
     leave_swarm
   fi
   # Change: POST http://docker/swarm/join (on Docker's socket)
@@ -2640,9 +2687,9 @@ build_join_request() {
   # Without an address, Docker advertises the one from which it reaches the manager.
   if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
   port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
-  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(get_saved_address_if_local listenAddress)
   listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
-  data_path_address=$(get_kept_address dataPathAddress)
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
   jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
     --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
@@ -2650,13 +2697,13 @@ build_join_request() {
 
 # Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
 # host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
-resign_as_manager() {
+demote_own_swarm_manager() {
   local node state
-  is_relocating || return 0
+  has_own_address_changed || return 0
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # it has no leader
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # the Swarm has no leader
   if [[ "${state}" != 'ready' ]]; then return 0; fi
   # Change: docker node demote <this node>
   run docker_retry node demote "${node}"
@@ -2685,7 +2732,7 @@ pin_service_here() {
 # their own, and their Swarm shows the recovery host as down.
 probe_recovery_node() {
   local node
-  node=$(get_recorded_node "${RECOVERY_HOST}") || return
+  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
   probe_node "${node}"
 }
 
@@ -2718,13 +2765,14 @@ get_source_address() {
 
 # == settings.sh
 
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
+# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
+# recovery saved before it left the old Swarm, and the running Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
       get_archived_swarm_settings
-      get_recorded .swarm
+      get_backup_metadata .swarm
       if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
@@ -2733,7 +2781,7 @@ load_swarm_settings() {
 
 get_archived_swarm_settings() {
   local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
   timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
@@ -2746,7 +2794,7 @@ get_swarm_setting() {
 
 # Prints the named address from the settings, but only if this machine still has that address. The settings may come
 # from a lost machine or a former network.
-get_kept_address() {
+get_saved_address_if_local() {
   local name="$1"
   local address
   address=$(get_swarm_setting ".${name}")
@@ -2773,12 +2821,12 @@ list_databases() { get_databases | jq -r '.[].id'; }
 # They include private keys.
 get_database_resources() {
   local database="$1"
-  get_stored_value "/resource_state/${database}" \
+  get_control_plane_etcd_value "/resource_state/${database}" \
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
 # Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
+list_instances_without_data() {
   local database="$1"
   local instance directory
   get_database_resources "${database}" \
@@ -2829,9 +2877,9 @@ list_local_instances() {
 # Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
 # etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
 # the newest commits.
-note_unknown_instances() {
+warn_of_instances_not_in_backup() {
   local instances unknown scope instance note
-  instances=$(read_records | jq -c .instances)
+  instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
     4<<<"${instances}")
@@ -2845,10 +2893,10 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
-describe_created_database() {
+describe_database_not_in_backup() {
   local database="$1"
   local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
+  stop_advice=$(describe_how_to_stop_instances "${database}")
   echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
@@ -2857,18 +2905,18 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 # error, because the recovery must continue either way. Verification compares them again when all hosts are back.
 report_database_drift() {
   local unknown known database lost advice
-  set_marker from-backup
-  note_unknown_instances
+  create_marker_file from-backup
+  warn_of_instances_not_in_backup
   if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
     warn 'could not compare the deployed databases with the backup. Verification will try again'
     return 0
   fi
   for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
+    advice=$(describe_database_not_in_backup "${database}")
     warn "database ${database} was ${advice}"
   done
   for database in ${known}; do
-    if ! lost=$(list_lost_instances "${database}"); then
+    if ! lost=$(list_instances_without_data "${database}"); then
       warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
     elif [[ -n "${lost}" ]]; then
       warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
@@ -2885,21 +2933,21 @@ Verification will show the remedy"
 # Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
 # database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
 # instances are restarted, because Patroni reads the etcd endpoints only at startup.
-repoint_instances() {
+update_all_patroni_addresses() {
   local files file
   files=$(list_patroni_configs)
   while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+    if [[ -f "${file}" ]]; then update_patroni_addresses "${file%/configs/*}" </dev/null; fi
   done <<<"${files}"
 }
 
-repoint_instance() {
+update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
   corrected=$(replace_former_addresses . <"${file}")
   if [[ "${corrected}" != "$(<"${file}")" ]]; then
     run touch -- "${marker}"
-    corrected=$(admit_moved_hosts <<<"${corrected}")
+    corrected=$(allow_new_addresses_in_pg_hba <<<"${corrected}")
     # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
     rewrite_file "${file}" <<<"${corrected}"
   fi
@@ -2930,7 +2978,7 @@ list_deployed_databases() {
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
-describe_stopping_instances() {
+describe_how_to_stop_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
@@ -2939,27 +2987,28 @@ describe_stopping_instances() {
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
 # but cannot deploy them again by itself: every update needs a running primary.
 
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+# Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
+# causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
+# later.
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
+  # Map each host to its Swarm node id. Skip hosts that have not returned, whose ids still belong to the old Swarm.
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
     ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
+    recreate_database_swarm_objects "${database}" "${nodes}"
   done
-  repin_database_services "${nodes}"
+  update_service_node_constraints "${nodes}"
 }
 
 # Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
 # new Swarm node id, but its services are still pinned to the old id and cannot start.
-repin_database_services() {
+update_service_node_constraints() {
   local nodes="$1"
   local changes service old_constraint new_constraint
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
@@ -2973,10 +3022,10 @@ repin_database_services() {
   done <<<"${changes}"
 }
 
-restore_database() {
+recreate_database_swarm_objects() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')
@@ -3049,27 +3098,27 @@ jq_build_swarm_requests() {
 
 # == cleared-hosts.sh
 
-record_cleared_host() {
+record_host_cleared_of_old_data() {
   local host="$1"
   # Change: etcdctl put plan-recovery/cleared/${host}
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
-clear_dropped_instances() {
+move_dropped_instances_aside() {
   local records directories RECOVERY_ID RUN_DIR
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  records=$(read_records)
-  directories=$(list_dropped_directories "${records}")
-  exit_at_mount_point 1 "${directories}"
+  records=$(read_etcd_database_state)
+  directories=$(list_dropped_instance_directories "${records}")
+  exit_if_any_is_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
-  record_cleared_host "${HOST}"
+  record_host_cleared_of_old_data "${HOST}"
 }
 
 # == old-instances.sh
 
-exit_at_mount_point() {
+exit_if_any_is_mount_point() {
   local status="$1" directories="$2"
   local directory
   while IFS= read -r directory; do
@@ -3096,14 +3145,15 @@ set_instances_aside() {
       run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
       info "Moved ${directory} to ${target}"
     fi
-    forget_old_instance "${directory##*/}"
+    remove_old_instance_unit "${directory##*/}"
   done
 }
 
 # == swarm/old-instances.sh
 
-# Waits for the container of a dropped instance to stop. The removal has deleted the instance's service, so a container
-# that keeps running belongs to a service that the cluster does not know about, and is left to the operator.
+# Waits for the container of a dropped instance to stop. The instance's Swarm service was deleted when this host was
+# removed. So if a container keeps running, it belongs to a service that the cluster does not know about, and the
+# operator must stop it.
 stop_old_instance() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
@@ -3120,7 +3170,7 @@ probe_instance_container() {
 }
 
 # Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
-forget_old_instance() { :; }
+remove_old_instance_unit() { :; }
 
 # #### Helpers #########################################################################################################
 
@@ -3134,11 +3184,12 @@ forget_old_instance() { :; }
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
-# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -3157,63 +3208,67 @@ stop_child_scripts() {
 }
 
 # == consequences.sh
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
-# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
-# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
-announce_consequence() {
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. Subjects with the same `outcome` share a line in the prompt.
+announce_planned_effect() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
     add_to_summary "Consequence: ${subject} ${outcome}"
-  elif ! is_held_to_confirmation; then
+  elif ! has_operator_confirmed_script; then
     return 0
   elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
-    request_option --confirm ''
+    request_prompt_for_option --confirm ''
     exit 75
   fi
 }
 
-# Announces several consequences, given as one line of SUBJECT OUTCOME each.
-announce_consequences() {
+# Calls announce_planned_effect for each line of a text. A line has the affected host or database, then the effect on
+# it.
+announce_planned_effects() {
   local consequences="$1"
   local subject outcome
   while read -r subject outcome; do
-    if [[ -n "${subject}" ]]; then announce_consequence "${subject}" "${outcome}"; fi
+    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${outcome}"; fi
   done <<<"${consequences}"
 }
 
-# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
-# confirmation of phase 1 instead, and a child script by that of the script that starts it.
-is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible() {
+add_irreversible_effect() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
-print_detail() {
+print_dry_run_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
 
-get_existing_parent() {
+get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
 }
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -3223,8 +3278,8 @@ has_any_file() {
 }
 
 # Requires that the data is writable, and has no symlink or mount point in it.
-# Data is set aside by renaming, which is atomic only within one writable file system.
-require_renamable_data() {
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
@@ -3232,7 +3287,7 @@ require_renamable_data() {
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_obstructing_mounts
+    get_mounts_blocking_rename
   )
   if [[ -n "${obstacles}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
@@ -3247,7 +3302,7 @@ require_renamable_data() {
 
 # Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
 # because databases and backups may have their own disks.
-get_obstructing_mounts() {
+get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
     printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
@@ -3281,8 +3336,8 @@ rewrite_file() {
   run sync -f -- "${path}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -3290,9 +3345,9 @@ has_generated_config() {
 }
 
 # == failures.sh
-# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
-# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
-# function that a condition calls, so each read in such a function has to check its own status.
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -3302,18 +3357,18 @@ abort() {
   report_failed_read "${status}" "${BASH_LINENO[0]}"
 }
 
-# Succeeds for the statuses with which `die` exits, once it has reported an error.
-is_reported() {
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
   local status="$1"
   ((status >= 64 && status <= 78))
 }
 
-# Exits, and says what could not be read and what is left undone.
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
-  if is_reported "${status}"; then exit "${status}"; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
@@ -3340,74 +3395,78 @@ is_true() {
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
-  has_status 1 || abort
+  has_exit_status 1 || abort
   return 1
 }
 
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
-has_status() {
+has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
-# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
-# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
-# error, programs often go on to blame their input.
-has_answered() {
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
-  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
   [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-is_fault_of_machine() {
+is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
   local others='no space left|disk quota exceeded|read-only file system|too many open files'
   [[ "${output,,}" =~ ${memory}|${others} ]]
 }
 
-is_access_failure() {
+is_permission_or_io_error() {
   local output="$1"
   local pattern='permission denied|operation not permitted|input/output error|stale file handle'
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
-# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
-  if is_fault_of_machine "${output}"; then
+  if is_out_of_resources_error "${output}"; then
     die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
       'check free -m, df and ulimit -a, then run this script again'
   fi
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered, and otherwise reports its failure.
-check_answer() {
+# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
+# failure.
+report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
-# (see has_answered). Any other failure ends the script.
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
-get_response() {
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -3415,12 +3474,13 @@ get_response() {
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
 
 is_certificate() {
   local file="$1"
@@ -3428,7 +3488,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# The exit status for "no" is 32 since util-linux 2.37, and was 1 before.
+# For a directory that is not a mount point, mountpoint exits with 32 since util-linux 2.37, and with 1 before that.
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
@@ -3437,13 +3497,14 @@ is_mount_point() {
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
-# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
   (
-    report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
     echo "$!" >"${SCRATCH}/heartbeat.pid"
   )
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
@@ -3462,7 +3523,7 @@ stop_heartbeat() {
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
 # `question` suspends the reports during a prompt.
-report_silence() {
+print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
     status=0
@@ -3503,14 +3564,14 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
@@ -3529,7 +3590,7 @@ get_ip_addresses() {
   elif entries=$(with_timeout 10 getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    has_status "${not_found}" || has_status "${timed_out}"
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
 }
 
@@ -3539,12 +3600,12 @@ is_ip_address() {
   [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
 }
 
-is_same_family() {
+is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-has_address() {
+has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
@@ -3569,8 +3630,8 @@ get_route() {
   fi
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
   local url="$1" address="$2"
   if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
@@ -3600,29 +3661,31 @@ is_listening() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
-name_if_listening() {
+print_endpoint_if_listening() {
   local seconds="$1" endpoint="$2"
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
-is_peer_failure() {
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
+is_http_or_network_error() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
   local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
@@ -3649,7 +3712,7 @@ set_option() {
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
   case "${placeholder}" in
-    *FILE) # the script changes its working directory
+    *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
@@ -3669,7 +3732,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of these flags that were given, and their values, one word per line.
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -3710,10 +3773,11 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -3727,30 +3791,31 @@ warn() {
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Tells recover.sh to prompt the operator for an option after this script has exited.
-request_option() {
+request_prompt_for_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice, except under recover.sh, whose final summary gives the advice instead.
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
 advise() {
   local text="$1"
-  if is_guided; then debug "${text}"; else info "${text}"; fi
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -3802,20 +3867,21 @@ read_typed_line() {
   return "${status}"
 }
 
-is_refusal() {
+is_answer_no() {
   local typed="$1"
   is_one_of "${typed,,}" n no
 }
 
-# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
+# nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
-  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
     # A key file begins with comments, and a pasted join command with a sentence.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
-    info "That line lacks ${marker}. Paste it again, or type no to stop:"
+    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
@@ -3826,7 +3892,7 @@ ask_for_secret() {
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)" || return
+  commands+="|$(get_service_command_pattern)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -3838,13 +3904,13 @@ add_sudo() {
 # == swarm/sudo.sh
 
 # Prints a pattern for the commands that manage services, which need root.
-get_service_commands() {
+get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
 }
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
-# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -3858,10 +3924,11 @@ with_timeout() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
+  # exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
 
@@ -3892,21 +3959,21 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
-# not help.
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits after a timeout, and first suggests waiting longer.
-die_waiting() {
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
     "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
 }
 
-# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
@@ -3922,7 +3989,7 @@ get_deadline() {
 
 # == tools.sh
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
@@ -3936,7 +4003,7 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -3946,7 +4013,7 @@ use_bundled_tools() {
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
 # 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
-require_reviewed_tools() {
+require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
   if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
@@ -3954,7 +4021,7 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
@@ -4016,12 +4083,12 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
+  if ! has_support_for_options df --output=avail / || ! has_support_for_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
 # like a lock conflict or a damaged file, so this check comes first.
@@ -4047,18 +4114,19 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  announce_part # the last step may have started another script
+  print_review_section_title # the last step may have started another script
   log "== ${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_detail "  ${title}"
-    for line in "${plan[@]}"; do print_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
-    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
@@ -4066,10 +4134,11 @@ step() {
   fi
 }
 
-# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
-announce_part() {
+# When recover.sh runs this script, prints the title of the section of REVIEW.html that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
   local last
-  if ! is_guided; then return 0; fi
+  if ! is_run_by_recover_sh; then return 0; fi
   last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
   if [[ "${last}" == "${PART}" ]]; then return 0; fi
   print_line "Part: ${PART}"
@@ -4078,7 +4147,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # for the ERR trap
+  local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -4087,11 +4156,11 @@ run() {
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
-report_failure() {
+report_failed_command() {
   local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if is_reported "${status}"; then exit "${status}"; fi
-  if is_guided; then retry='run recover.sh again'; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
@@ -4114,24 +4183,24 @@ clean_up() {
   trap - ERR
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
-  if ((status == 70)); then status=1; fi # see `die`
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
   log "exit status ${status}"
-  rm -rf -- "${SCRATCH:?}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
 # Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
 # killed while a tool that it started keeps running, no new run can start until that tool has exited.
-enter_data_dir() {
+lock_and_enter_data_dir() {
   local directory
-  directory=$(get_existing_parent "${DATA_DIR}")
-  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
@@ -4145,11 +4214,11 @@ enter_data_dir() {
 }
 
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
-start_log() {
+move_log_to_disk() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
     mkdir -p -- "${DATA_DIR}"
-    enter_data_dir
+    lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
@@ -4157,11 +4226,11 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
-# statement of what cannot be undone. This applies only to scripts that describe their consequences.
-assess_consequences() {
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
-  if is_dry_run || is_held_to_confirmation; then
+  if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
     describe_consequences
   fi
@@ -4176,32 +4245,33 @@ main() {
 
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   start_heartbeat
-  announce_part
+  print_review_section_title
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock
-  enter_data_dir
+  lock_and_enter_data_dir
   use_bundled_tools
   load_new_addresses .
   preflight
-  assess_consequences
+  assess_planned_effects
 
   if is_dry_run; then
-    print_detail 'Preflight checks passed. With --apply, this script will:'
+    print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
     add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
-  start_log "$*"
+  move_log_to_disk "$*"
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
@@ -4213,7 +4283,7 @@ shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
-RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

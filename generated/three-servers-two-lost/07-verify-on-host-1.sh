@@ -42,41 +42,41 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:15
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:19
-#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:24
-#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:17
-#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @run_verification_query_round:15
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @run_verification_query_round:24
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @remove_psql_service:7
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   finish_recovery:
-#       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
-#   record_incident:
-#       etcdctl put plan-recovery/incident ...  @record_incident:3
+#       docker node update --label-rm plan.recovery <node>  @clear_recovery_in_progress:5
+#   save_recovery_status_to_etcd:
+#       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
 #   verify_databases:
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:15
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:19
-#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:24
-#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:17
-#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
-#   record_verdict:
-#       etcdctl put plan-recovery/incident ...  @record_incident:3
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @run_verification_query_round:15
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @run_verification_query_round:24
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @remove_psql_service:7
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
+#   record_verification_result:
+#       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
 #   ONLY ON RARER PATHS
 #   preflight:
-#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
 #   finish_recovery:
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
-#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:11
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @update_service_node_constraints:11
 #   verify_databases:
-#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
-#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @act_on_reports:10
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @run_verification_actions:10
 #       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @accept_schema_differences:6
-#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @use_up_approvals:10
-#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_worker:9
+#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @mark_approval_ids_used:10
+#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_spock_apply_worker:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -96,6 +96,7 @@ declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 readonly SERVICE='control-plane_host-1'
+readonly STACK_PATH='/data/pgedge/control-plane/plan-recovery/stack.yaml'
 declare API_URL='http://192.168.104.1:3000'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly PROMOTE_SCRIPT='if-needed/promote-on-host-1.sh'
@@ -108,7 +109,6 @@ readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly STACK='control-plane'
-readonly STACK_FILE=''
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
@@ -162,22 +162,22 @@ declare IRREVERSIBLE='finishing a pending promotion changes where its subscripti
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  require_own_host
+  require_host_and_etcd_credentials
   require_restored_cluster
   load_host_entries
-  learn_client_addresses "${HOST_STATES}"
+  detect_new_client_addresses "${HOST_STATES}"
   load_voters
   require_valid_repair_options
   EXIT_HOOKS+=(stop_child_scripts)
   require_no_old_cluster
-  require_silent_former_addresses
-  require_hosts_back
+  require_no_etcd_at_old_addresses
+  require_servers_rejoined
   require_healthy_voters
   require_working_swarm
   require_overlay_networking
-  select_restarts 'rolling'
+  select_hosts_to_restart 'rolling'
   assess_stack_file
-  INCIDENT=$(get_incident)
+  INCIDENT=$(get_recovery_status_from_etcd)
   if has_finished_cluster_steps; then
     require_healthy_hosts
     exit_if_verified
@@ -191,51 +191,53 @@ apply() {
   local host
   for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
-  # Finish the recovery before verifying the databases, so that a broken database cannot leave it unfinished.
-  step '8.4 Clear the mark that a recovery is in progress' finish_recovery
+  # Mark the recovery as finished before verifying the databases, so that a broken database cannot keep the recovery
+  # open.
+  step '8.4 Record that the recovery is no longer in progress' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
-  if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
+  if is_stack_file_update_unsaved; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
   # Rarely: a host has moved
-  if is_corrected_inventory_pending; then
-    step '8.4 Write the inventory with the new addresses' write_corrected_inventory
+  if is_inventory_update_unsaved; then
+    step '8.4 Write the inventory with the new addresses' save_inventory_with_new_addresses
   fi
   step '8.4 Check the fault tolerance' report_cluster
-  step '8.4 Tell the other hosts that every host has passed, so that no database keeps a server from joining' \
-    record_incident checked
-  step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT} to finish it" resume_promotions
+  step '8.4 Record in etcd that every host has passed, so that new servers can join even if a database fails verification' \
+    save_recovery_status_to_etcd checked
+  step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT} to finish it" resume_unfinished_promotions
   step "8.3 Verify every database. If a node may have missed commits, start ${REPAIR_SCRIPT}" verify_databases
   # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then
-    step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
+    step '8.3 Record that the new Swarm has all of its database services' run rm -- plan-recovery/new-swarm
   fi
-  step '8.4 Tell the other hosts the verdict' record_verdict
+  step '8.4 Save the result of verification in etcd' record_verification_result
 }
 
 describe_consequences() {
   local host
   for host in "${RESTARTS[@]}"; do
-    announce_consequence "${host}" 'restarts its Control Plane, one host at a time. Postgres keeps running'
+    announce_planned_effect "${host}" 'restarts its Control Plane, one host at a time. Postgres keeps running'
   done
   announce_unfinished_promotions
-  announce_consequence databases 'are verified. No row changes unless you confirm a plan for it'
+  announce_planned_effect databases 'are verified. No row changes unless you confirm a plan for it'
 }
 
-record_verdict() {
+record_verification_result() {
   local verdict
-  verdict=$(format_verdict)
-  record_incident "${verdict}"
+  verdict=$(format_verification_result)
+  save_recovery_status_to_etcd "${verdict}"
 }
 
-# Prints the record that verification saves in etcd: the verified hosts, and the databases in REPORTS that need repair.
-format_verdict() {
+# Prints the result of verification as the line that is saved in etcd: the verified hosts, and the databases in REPORTS
+# that need repair.
+format_verification_result() {
   jq -sr --arg hosts "${REGISTERED_HOSTS//$'\n'/ }" \
     '["verified", $hosts, (sort_by(.id)[] | select(any(.findings[]; .status == "repair")) | "repair:\(.id)")] | join(" ")' \
     <<<"${REPORTS}"
 }
 
 has_finished_cluster_steps() {
-  if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return 1; fi
-  if ! has_marker "${SELF##*/}.done" || is_corrected_inventory_pending; then return 1; fi
+  if ((${#RESTARTS[@]} > 0)) || is_stack_file_update_unsaved; then return 1; fi
+  if ! has_marker_file "${SELF##*/}.done" || is_inventory_update_unsaved; then return 1; fi
   [[ -z "${INCIDENT}" ]] || is_verified "${INCIDENT}" # earlier releases kept no record
 }
 
@@ -243,9 +245,9 @@ has_finished_cluster_steps() {
 exit_if_verified() {
   local verdict
   REPORTS=$(assess_databases)
-  if is_dry_run && may_read_rows; then compare_doubtful_rows preview; fi
-  verdict=$(format_verdict)
-  if has_action '' "${REPORTS}" || ! has_same_items "${INCIDENT:-${verdict}}" "${verdict}"; then
+  if is_dry_run && may_read_rows; then compare_rows_where_needed preview; fi
+  verdict=$(format_verification_result)
+  if has_requested_action '' "${REPORTS}" || ! has_same_items "${INCIDENT:-${verdict}}" "${verdict}"; then
     if is_dry_run; then report_databases "${REPORTS}"; fi
     return
   fi
@@ -259,9 +261,9 @@ exit_if_verified() {
 require_no_old_cluster() {
   local serving silent
   if has_same_items "${SERVERS[*]}" "${VOTERS[*]}"; then return 0; fi
-  survey_non_members
-  serving=$(get_other_servers_in serving)
-  silent=$(get_other_servers_in unknown)
+  probe_servers_outside_cluster
+  serving=$(get_other_servers_in_state serving)
+  silent=$(get_other_servers_in_state unknown)
   if [[ -n "${serving}" ]]; then
     die 78 "split brain: the old cluster is running on ${serving}" 'run bash recover.sh there now, or power them off'
   elif [[ -n "${silent}" ]]; then
@@ -271,13 +273,13 @@ require_no_old_cluster() {
 }
 
 # Requires that every server that has not been removed is a voting member again.
-require_hosts_back() {
+require_servers_rejoined() {
   local host offer removed=''
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then
       removed+="${removed:+, }${host}"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
-      offer=$(offer_removal "${host}" ". Only if its disk is lost for good, run here: bash recover.sh --replace ${host}")
+      offer=$(print_host_removal_advice "${host}" ". Only if its disk is lost for good, run here: bash recover.sh --replace ${host}")
       die 78 "${host} has not rejoined" "on ${host}, run bash recover.sh${offer}"
     fi
   done
@@ -300,15 +302,15 @@ require_healthy_hosts() {
 }
 
 finish_recovery() {
-  clear_recovery_mark
+  clear_recovery_in_progress
   # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
 }
 
 report_cluster() {
   report_fault_tolerance "${#VOTERS[@]}"
-  report_moves
-  report_stack_file
+  report_changed_host_addresses
+  warn_about_outdated_stack_file
 }
 
 # ---- functions
@@ -319,30 +321,30 @@ report_cluster() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses, inventory.json
 
 # == changes.sh
 
 # Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
 # in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
+show_planned_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
+    print_dry_run_detail "    ${change}"
   done <<<"${listing}"
 }
 
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
+# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
+# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
+# step only when they are met.
+get_changes_from_script_header() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
     BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
@@ -377,8 +379,7 @@ fill_in_variables() {
 # etcd's data, but does not undo these changes to the Swarm.
 #
 # Sets: CORRECTED_STACK, PINS, RESTARTS
-# State in $RUN_DIR: pins, restarted, restarting, started
-# State in plan-recovery/, on disk or in etcd: stack.yaml
+# State in $RUN_DIR: pins, restarted, restarting
 
 # == restart.sh
 
@@ -398,15 +399,15 @@ restart_hosts() {
   require_healthy_voters
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
-    set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
     # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
-    ungate_service "${SERVICE_OF["${host}"]}" --force
+    update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
       running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
-    run touch -- "${RUN_DIR}/restarting.${host}" # verification counts from this time
+    run touch -- "${RUN_DIR}/restarting.${host}" # verification reads this file's time as the restart time
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
   done
 }
@@ -443,7 +444,7 @@ probe_new_task() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-set_marker() {
+create_marker_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
@@ -458,8 +459,9 @@ set_marker() {
 
 # == swarm/gate.sh
 
-# Updates a service with the given options, and removes its gate if it has one.
-ungate_service() {
+# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
+# with old data), also removes the gate and restores the original settings.
+update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
@@ -488,27 +490,32 @@ wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
     require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}" "the log of ${service} says why"
+    die_suggesting_longer_wait "${limit}" "${subject}" "check the log of ${service} for the cause"
   fi
 }
 
 # == swarm/service.sh
 
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
+# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
+# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
+# error yet.
 require_no_service_error() {
   local service="$1"
   local error
   error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
     | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
 }
 
 # Removes the recovery label from every node, including an earlier recovery host that was itself lost.
-clear_recovery_mark() {
+clear_recovery_in_progress() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
   # Change: docker node update --label-rm plan.recovery <node>
@@ -525,7 +532,7 @@ clear_recovery_mark() {
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
 #                                     listed with `repair:` still needs a decision from the operator
 
-record_incident() {
+save_recovery_status_to_etcd() {
   local record="$1"
   # Change: etcdctl put plan-recovery/incident ...
   run etcdctl_timed put plan-recovery/incident "${record}"
@@ -541,7 +548,7 @@ record_incident() {
 # == promote-script.sh
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-resume_promotions() {
+resume_unfinished_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi
@@ -558,7 +565,7 @@ run_promote_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the promote script has printed its own error
 }
 
 # ==== 16. Verification ================================================================================================
@@ -566,61 +573,62 @@ run_promote_script() {
 # result as a table with one status for each database.
 #
 # Sets: REPORTS
-# State in $RUN_DIR: failed-before, from-backup, started
+# State in $RUN_DIR: failed-before, started
 # State in plan-recovery/, on disk or in etcd: baselines, log, repairs, schemas
 
 # == verification.sh
 # Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
 
-# Verifies these databases, or else all of them.
+# Verifies the given databases, or all databases if none is given. Prints the table of results, and exits if a database
+# is broken or could not be verified.
 verify_databases() {
   local chosen="${1:-}"
   REPORTS=$(assess_databases "${chosen}")
-  act_on_reports "${REPORTS}"
-  if has_action restart "${REPORTS}"; then
+  run_verification_actions "${REPORTS}"
+  if has_requested_action restart "${REPORTS}"; then
     REPORTS=$(assess_databases "${chosen}")
-    act_on_reports "${REPORTS}"
+    run_verification_actions "${REPORTS}"
   fi
-  compare_doubtful_rows apply
+  compare_rows_where_needed apply
   report_databases "${REPORTS}"
   require_healthy_databases "${REPORTS}"
 }
 
-# Prints a report for each database. After a restore from a backup, that includes databases that are deployed but
-# missing from the backup.
+# Checks each database, and prints a JSON report with its status and problems. After a restore from a backup, that
+# includes databases that are deployed but missing from the backup.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
   wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
   chosen="${chosen:-${LAST_STATE}}"
-  if [[ -n "${chosen}" ]]; then settle_databases "${chosen}" verdict "${DEADLINE_FRESH}"; fi
-  has_marker from-backup || return 0
+  if [[ -n "${chosen}" ]]; then check_databases_until_stable "${chosen}" verdict "${DEADLINE_FRESH}"; fi
+  has_marker_file from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
+    advice=$(describe_database_not_in_backup "${database}")
     jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
       | jq_assess_database -sc
   done
 }
 
 # Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
-# report once waiting can no longer change it, or when the time limit is reached. The purpose is `verdict` for the final
-# verification, or `opening` for the check before a closed node is opened.
-settle_databases() {
+# report once waiting can no longer change it, or when the time limit is reached. `purpose` is `verdict` for the final
+# verification, or `opening` for the check before a new node is opened to clients.
+check_databases_until_stable() {
   local pending="$1" purpose="$2" limit="$3"
   local records remaining deadline members early_reports reports=''
   local -a bulky=(/resource_state/ plan-recovery/baselines/)
   if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
-  records=$(read_records "${bulky[@]}")
-  remaining=$(get_lease_wait "${records}")
+  records=$(read_etcd_database_state "${bulky[@]}")
+  remaining=$(get_seconds_until_leases_expire "${records}")
   info "Checking database ${pending//[[:space:]]/, }"
   if ((remaining > 0)); then
     deadline=$(($(get_uptime) + remaining))
     early_reports=$(inspect_databases "${pending}" "${purpose}" "${records}" '')
-    wait_for_leases "${deadline}"
+    wait_for_patroni_leases_to_expire "${deadline}"
     members=$(list_patroni_members "${records}")
-    records=$(read_records "${bulky[@]}")
-    early_reports=$(keep_valid_reports "${early_reports}" "${members}" "${records}")
+    records=$(read_etcd_database_state "${bulky[@]}")
+    early_reports=$(filter_still_valid_reports "${early_reports}" "${members}" "${records}")
     pending=$(jq -nr --arg all "${pending}" '([$all | scan("\\S+")] - [inputs.id])[]' <<<"${early_reports}")
     if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
     if [[ -z "${pending}" ]]; then return 0; fi
@@ -629,11 +637,11 @@ settle_databases() {
   while true; do
     reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
     pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")
-    if [[ -z "${pending}" ]] || ! is_before "${deadline}"; then break; fi
+    if [[ -z "${pending}" ]] || ! is_before_deadline "${deadline}"; then break; fi
     jq -c 'select(.is_settled)' <<<"${reports}"
     info "Waiting for the instances and subscriptions of ${pending//$'\n'/, }"
     sleep 5
-    records=$(read_records "${bulky[@]}")
+    records=$(read_etcd_database_state "${bulky[@]}")
   done
   echo "${reports}"
 }
@@ -644,24 +652,24 @@ inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters restart context batch failed='' source=''
   voters=$(list_voting_members) || die_etcd_unreadable
-  restart=$(describe_restarting_instance INSTANCE)
-  if has_marker failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
-  if has_marker from-backup; then source='backup'; fi
-  remember_instance_access "${records}"
+  restart=$(describe_how_to_restart_instance INSTANCE)
+  if has_marker_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_marker_file from-backup; then source='backup'; fi
+  cache_instance_credentials "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
     --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" 4<<<"${failed}" <<<"${records}")
   tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
-    ask_each "${batch}" inspect_database "${context} ${earlier}"
+    query_each_in_parallel "${batch}" inspect_database "${context} ${earlier}"
   done
 }
 
 inspect_database() {
   local context="$1" database="$2"
   local facts='' report
-  if facts=$(observe_database "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
+  if facts=$(gather_database_facts "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
     && [[ -n "${report}" ]]; then
     echo "${report}"
   else
@@ -670,14 +678,14 @@ inspect_database() {
   fi
 }
 
-act_on_reports() {
+run_verification_actions() {
   local reports="$1"
   local actions database action argument
   actions=$(jq -r '"\(.id) \(.actions[])"' <<<"${reports}")
   while read -r database action argument; do
     case "${action}" in
-      note) add_repair_note "${database}" "${argument}" ;;
-      forget) # a note that another host left in etcd has been copied to the local file, so etcd's copy can go
+      note) save_missing_rows_warning "${database}" "${argument}" ;;
+      forget) # another host's warning about missing rows is now in a local file, so delete it from etcd
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
@@ -688,9 +696,9 @@ act_on_reports() {
         ;;
       restart)
         # Rarely: a subscription has not noticed that its provider was lost
-        restart_worker "${database}" "${argument}"
+        restart_spock_apply_worker "${database}" "${argument}"
         ;;
-      *) ;; # see compare_doubtful_rows
+      *) ;; # the action `compare` is handled by compare_rows_where_needed
     esac </dev/null
   done <<<"${actions}"
 }
@@ -699,9 +707,10 @@ act_on_reports() {
 # Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
 # but the evidence of their health comes from querying Postgres.
 
-# Prints the facts as several JSON objects, which jq_assess_database merges. `context` has the facts that all databases
-# share: see inspect_databases.
-observe_database() {
+# Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
+# objects, which jq_assess_database merges. `context` has the etcd keys and options that all databases share: see
+# inspect_databases.
+gather_database_facts() {
   local database="$1" context="$2"
   local description selection name baseline facts round answers='' bulk notes='' silent
   if ! description=$(get_database "${database}"); then
@@ -722,51 +731,51 @@ observe_database() {
   fi
 
   for round in states probes arrivals; do
-    answers+=$(ask_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
+    answers+=$(run_verification_query_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
   done
   baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
   selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
-  compare_nodes "${database}" "${bulk}" || return
+  compare_node_metadata_and_schemas "${database}" "${bulk}" || return
   silent=$(jq -r '.instances[] | select(.state | not).id' <<<"${facts}") || return
-  if [[ -n "${silent}" ]]; then observe_silence "${database}" "${silent}"; fi
+  if [[ -n "${silent}" ]]; then diagnose_unresponsive_instances "${database}" "${silent}"; fi
 }
 
-# Runs one round of queries, and prints their results. Which queries are needed depends on `known`, which has the facts
-# and the results of the earlier rounds.
-ask_round() {
+# Runs one of the three rounds of verification queries on a database's instances, and prints the results. `known` has
+# everything gathered so far, which determines the queries of this round: see jq_list_questions.
+run_verification_query_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql
   local -a questions=()
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
   while read -r instances subject argument; do
     case "${subject}" in
-      state) sql=$(sql_instance_state) || return ;;
-      readiness) sql=$(sql_instance_readiness) || return ;;
-      spock) sql=$(sql_node_profile) || return ;;
-      progress | received) sql=$(sql_progress) || return ;;
+      state) sql="${SQL_INSTANCE_STATE}" ;;
+      readiness) sql="${SQL_INSTANCE_READINESS}" ;;
+      spock) sql="${SQL_NODE_PROFILE}" ;;
+      progress | received) sql="${SQL_PROGRESS}" ;;
       sync_event)
         # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-        sql=$(sql_sync_event) || return
+        sql="${SQL_SYNC_EVENT}"
         ;;
       segment)
         # Change: psql SELECT pg_switch_wal() (even in a dry run)
-        sql=$(sql_close_wal_segment) || return
+        sql="${SQL_CLOSE_WAL_SEGMENT}"
         ;;
       snapshot)
         # When: a replica is still copying a slot
         # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
-        sql=$(sql_log_standby_snapshot) || return
+        sql="${SQL_LOG_STANDBY_SNAPSHOT}"
         ;;
-      open_transactions) sql=$(sql_list_open_transactions) || return ;;
+      open_transactions) sql="${SQL_LIST_OPEN_TRANSACTIONS}" ;;
       contains:*) sql=$(sql_has_commits commits="${argument}") || return ;;
       archived) sql=$(sql_is_archived segment="${argument}") || return ;;
       irregularities)
-        age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
+        age=$(get_incident_age) || return # recomputed, because Postgres subtracts it from its current time
         sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}") || return
         ;;
-      schema) sql=$(sql_describe_schema) || return ;;
+      schema) sql="${SQL_DESCRIBE_SCHEMA}" ;;
       *) continue ;;
     esac
     questions+=("${instances}" "${subject}" "${sql}")
@@ -776,10 +785,10 @@ ask_round() {
 
 # Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory
 # is missing, or their names do not resolve.
-observe_silence() {
+diagnose_unresponsive_instances() {
   local database="$1" instances="$2"
   local stopped lost unresolved
-  stopped=$(list_stopped_instances "${database}") && lost=$(list_lost_instances "${database}") || return
+  stopped=$(list_stopped_instances "${database}") && lost=$(list_instances_without_data "${database}") || return
   unresolved=$(list_unresolved_instances "${database}" "${instances}") || return
   jq -nc --arg stopped "${stopped}" --arg without_data "${lost}" --arg unresolved "${unresolved}" \
     '{$stopped, $without_data, $unresolved} | map_values(. / "\n")'
@@ -801,21 +810,21 @@ observe_silence() {
 ask_instances() {
   local index instances answers
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
-  answers=$(ask_each "${instances}" ask_in_session "$@" | paste -sd ,) || return
+  answers=$(query_each_in_parallel "${instances}" run_queries_in_one_session "$@" | paste -sd ,) || return
   echo "{${answers}}"
 }
 
 # Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
 # prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
 # input.
-ask_in_session() {
+run_queries_in_one_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
   local error_file="${SCRATCH}/error.${BASHPID}" output
   local -a queries=()
   while shift 3 && (($# > 1)); do
     if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
   done
-  output=$(query_within "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
+  output=$(query_with_timeout "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
     2>"${error_file}") || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
   awk -v instance="${instance}" '
@@ -827,22 +836,21 @@ ask_in_session() {
 # == swarm/database-instances.sh
 # Finds and queries the Postgres instances of a Swarm cluster.
 
-# Prints the results of queries on any host's instance, in one session. The superuser may only connect from the database's
-# own network, so psql runs there with an instance's certificate, as Spock does.
-query_within() {
+# Runs queries in one psql session on an instance, which may be on any host, and prints their results. The superuser may
+# only connect from the database's own network, so psql runs there with an instance's certificate, as Spock does.
+query_with_timeout() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
-  local container connection settings sql status=0
+  local container connection sql status=0
   local -a psql_command
-  connection=$(get_connection "${database}" "${instance}") || return
-  container=$(get_client_container "${database}" "${instance}") || return
-  settings=$(sql_configure_session) || return
+  connection=$(get_connection_string "${database}" "${instance}") || return
+  container=$(get_psql_container "${database}" "${instance}") || return
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
-  for sql in "${settings}" "${@:5}"; do psql_command+=(-c "${sql}"); done
+  for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
     with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else
     # Rarely: this host has neither an instance of the database nor its image
-    run_beside_instance "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
+    run_in_temporary_service "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
   if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
   return "${status}"
@@ -855,7 +863,7 @@ list_unresolved_instances() {
   local database="$1" instances="$2"
   local instance error service state
   for instance in ${instances}; do
-    if error=$(query_within 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
+    if error=$(query_with_timeout 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
     if [[ "${error}" != *'could not translate host name'* ]]; then continue; fi
     service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
     if [[ -z "${service}" ]]; then continue; fi
@@ -870,69 +878,70 @@ list_unresolved_instances() {
 
 # Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
 # may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
-get_client_container() (
+get_psql_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
   exec {lock}>>"${file}"
-  flock "${lock}" || return # instances are queried side by side
-  if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
+  flock "${lock}" || return # several instances are queried in parallel
+  if ! read -r expiry container <"${file}" || ! is_before_deadline "${expiry}"; then
     container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
       --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
     # When: the database has no instance on this host
-    if [[ -z "${container}" ]]; then container=$(open_client_service "${database}" "${instance}") || return; fi
+    if [[ -z "${container}" ]]; then container=$(ensure_psql_service "${database}" "${instance}") || return; fi
     expiry=$(($(get_uptime) + 5)) || return
     echo "${expiry} ${container}" >"${file}"
   fi
   echo "${container}"
 )
 
-# Prints the container of the client service, and starts that service if necessary. The client service only sleeps, so
-# that psql can run in its container, and is removed when this script exits. If it has failed to start once, later calls
-# print nothing instead of trying again.
-open_client_service() {
+# Prints the container of the client service, an idle Swarm service in which this script runs psql. The service is
+# started if necessary, and is removed when this script exits. If it has failed to start once, later calls print nothing
+# instead of trying again.
+ensure_psql_service() {
   local database="$1" instance="$2"
-  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
+  local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
   : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
-  service=$(get_client_service_name "${database}") || return
+  service=$(get_psql_service_name "${database}") || return
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
-    container=$(start_client_container "${database}" "${instance}" "${service}" "${container}") || container=''
+    container=$(start_psql_container "${database}" "${instance}" "${service}" "${container}") || container=''
     echo "${container:-failed}" >"${client_file}"
   fi
   echo "${container}"
 }
 
-# Prints the client service's container after installing the superuser's certificates in it. The container may already
-# exist, if the script that called this one, or an earlier run that was killed, has started it.
-start_client_container() {
+# Starts an idle container for psql, installs the superuser's certificates in it, and prints its id. An existing
+# container is reused: the parent script may have started it, or a killed run may have left it behind.
+start_psql_container() {
   local database="$1" instance="$2" service="$3" container="$4"
   if [[ -z "${container}" ]] || ! is_step_of_another_script; then
-    : >"${SCRATCH%%/databases/*}/own-client-service.${database}"
-    add_exit_hook close_client_services
+    : >"${SHARED_SCRATCH}/own-client-service.${database}"
+    add_exit_hook remove_own_psql_services
   fi
   if [[ -z "${container}" ]]; then
-    create_client_service "${database}" "${service}" || return
+    create_psql_service "${database}" "${service}" || return
     poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" 'container .+|Failed|Rejected' \
-      probe_client_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
+      probe_psql_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
     container="${LAST_STATE#container }"
   fi
-  install_certificates "${database}" "${instance}" "${container}" && echo "${container}"
+  install_superuser_certificates "${database}" "${instance}" "${container}" && echo "${container}"
 }
 
-install_certificates() {
+install_superuser_certificates() {
   local database="$1" instance="$2" container="$3"
   local files
-  files=$(get_instance_access "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
+  files=$(get_instance_credentials "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
   # shellcheck disable=SC2016  # for the container's shell
   # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
   docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# Creates the client service. The service names its image by ID, because Swarm would contact the registry to resolve a
-# tag, and an unreachable registry would delay the recovery while applications are waiting.
-create_client_service() {
+# Creates the idle Swarm service in which this script runs psql. The service names its image by ID, because Swarm would
+# contact the registry to resolve a tag, and an unreachable registry would delay the recovery while applications are
+# waiting.
+create_psql_service() {
   local database="$1" service="$2"
   local option_lines image node
   local -a options
@@ -945,25 +954,26 @@ create_client_service() {
   fi
   options[-1]="${image}"
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
-  disconnect_database "${database}" || return # a killed script may have left the service, without a container
+  remove_psql_service "${database}" || return # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
     --mount type=tmpfs,target=/opt/pgedge/certificates,tmpfs-mode=1777 --entrypoint sleep "${options[@]}" 2d >/dev/null
 }
 
-# Removes the client service. Docker cannot remove the database's network while that service is attached to it.
-disconnect_database() {
+# Removes the idle Swarm service in which this script runs psql. Docker cannot remove the database's network while that
+# service is attached to it.
+remove_psql_service() {
   local database="$1"
   local service
-  service=$(get_client_service_name "${database}") || return
+  service=$(get_psql_service_name "${database}") || return
   # Change: docker service rm plan-recovery-query-<id>
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
-close_client_services() {
+remove_own_psql_services() {
   local file
-  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}" || return; done
+  for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
 }
 
 # ==== 11. Rows ========================================================================================================
@@ -980,10 +990,10 @@ close_client_services() {
 #   {node, origin, after, before}    the origin's commits between these two times
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# Records a possible loss that no comparison of the nodes can reveal. Verification repeats this repair note until the
-# operator deletes its file. The timestamp distinguishes the note from an identical earlier one, which a comparison has
-# already covered.
-add_repair_note() {
+# Saves a warning that rows may be missing (a "repair note"), for cases that comparing the nodes cannot reveal.
+# Verification repeats the warning until the operator deletes its file. The timestamp makes the warning count as new,
+# even if the rows were already compared after an identical earlier one.
+save_missing_rows_warning() {
   local database="$1" note="$2"
   local time
   printf -v time ' (noted %(%F %T)T)' -1
@@ -998,8 +1008,8 @@ add_repair_note() {
 # == credentials.sh
 
 # Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
@@ -1027,24 +1037,25 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
+is_file_truncated() {
   local file="$1" ending="$2"
   local text
   [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
   [[ ! "${text}" =~ ${ending} ]]
 }
 
-# The password goes into the environment, because any user can read a command line.
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
 load_credentials() {
   local directory="$1"
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
@@ -1060,7 +1071,7 @@ load_credentials() {
 # == machine.sh
 
 # Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
+require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
@@ -1070,13 +1081,13 @@ require_this_machine() {
 
 require_host_address() {
   local translation
-  if has_address "${ADDRESS}"; then return; fi
+  if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
+    translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
   fi
-  require_hairpin
+  require_hairpin_nat
 }
 
 # Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
@@ -1092,19 +1103,22 @@ require_machine_id() {
   fi
 }
 
-# Prints advice on removing a host, unless its old machine is known to be up.
-offer_removal() {
+# Prints the given advice to remove a host, unless the host's original machine is known to be still running.
+print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
-# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
+# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
+# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
+# would lack: the original Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+    return 0
+  fi
   is_listening "${api_url}" 1.3 || return
   state=$(probe_api "${api_url}" 2) || abort
   [[ "${state}" != 'uninitialized' ]]
@@ -1121,7 +1135,7 @@ require_service_manager() { require_commands 'docker'; }
 # running on the wrong machine, or on one that has moved. So the operator lists such addresses in
 # /etc/plan-nat-addresses.
 
-list_translated_addresses() {
+list_nat_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
@@ -1133,8 +1147,8 @@ list_translated_addresses() {
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
@@ -1143,7 +1157,7 @@ is_own_address() {
   return 1
 }
 
-describe_declaring_translation() {
+print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
@@ -1151,7 +1165,7 @@ describe_declaring_translation() {
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
 # and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
 # listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
+require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
   if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
@@ -1166,19 +1180,20 @@ require_hairpin() {
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
@@ -1195,12 +1210,12 @@ require_restored_cluster() {
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
-  if ! is_own_recovery "${RECOVERY_ID}"; then
+  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
       "${finish}. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
+  require_matching_recovery_number
 }
 
 require_accepted_login() {
@@ -1213,7 +1228,7 @@ require_accepted_login() {
   fi
 }
 
-require_matching_incident() {
+require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
@@ -1250,7 +1265,7 @@ get_members() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
+probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
@@ -1281,19 +1296,23 @@ report_fault_tolerance() {
   local state
   state="${count} of ${#SERVERS[@]} servers are voting members"
   if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
-  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count < 3)); then
+    state+='; the cluster cannot survive another server failure'
+  else
+    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
+  fi
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
-  # under recover.sh, only the final verification warns about it.
-  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
+  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
+  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -1304,10 +1323,10 @@ get_key_root() {
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -1341,7 +1360,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -1358,7 +1377,7 @@ api_query() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -1377,7 +1396,7 @@ read_host_entries() {
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
+  detect_new_server_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
@@ -1396,7 +1415,7 @@ is_registered() {
 wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
     die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
       'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
   fi
@@ -1405,11 +1424,11 @@ wait_for_healthy_hosts() {
 # Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
 # dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
 # answer on its own API.
-probe_hosts() {
+probe_health_of_hosts() {
   local since="$1"
   local statuses
   statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
-  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
 probe_host_health() {
@@ -1427,8 +1446,8 @@ probe_host_health() {
   fi
 }
 
-# Reads states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # ==== 2. Addresses ====================================================================================================
 
@@ -1439,8 +1458,9 @@ find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { prin
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1448,30 +1468,31 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
   done
   # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
   done
 }
 
-require_valid_move() {
+require_valid_new_address() {
   local host="$1" address="$2"
   local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
   if [[ -z "${known}" ]]; then
     die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
   elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
   elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
   # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
@@ -1487,7 +1508,7 @@ require_valid_move() {
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
-move_host() {
+set_host_address() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
   local -a names=()
@@ -1504,64 +1525,64 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
   while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
   done <<<"${host_states}"
 }
 
-# Detects client hosts that have moved. A different address in the API's list of hosts is not enough, because a client
-# may always have reported another address than the inventory has. Its API must also be unreachable at the known
-# address, and listening at the reported one.
-learn_client_addresses() {
+# Detects client hosts (those without an etcd member) whose IP address has changed. A different address in the API's
+# list of hosts is not enough, because a host may always have reported an address other than the inventory's. The host's
+# API must also be unreachable at the known address, and listening at the reported one.
+detect_new_client_addresses() {
   local host_states="$1"
   local host addresses known url
   for host in "${CLIENTS[@]}"; do
     addresses=$(sed -n "s/^${host} [^ ]* [^ ]* //p" <<<"${host_states}")
     known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
     if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
-    if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi
+    if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then set_host_address "${host}" "${addresses%% *}"; fi
   done
 }
 
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
   for address in ${addresses}; do
     if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
   done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
 record_new_addresses() {
   local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
@@ -1619,11 +1640,12 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or silent: whether the member at a client URL has a leader.
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
@@ -1664,22 +1686,22 @@ get_revision_from_peer() {
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
   echo unreachable
 }
 
-probe_server_at() {
+probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
   has_leader=$(probe_leader "${client_url}") || return
@@ -1698,12 +1720,12 @@ probe_server_at() {
 }
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
+probe_etcd_servers() {
   local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
   if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -1719,7 +1741,7 @@ describe_server() {
 }
 
 # Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
+get_other_servers_in_state() {
   local state="$1"
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -1729,14 +1751,14 @@ get_other_servers_in() {
 
 # Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
 # running.
-survey_non_members() {
+probe_servers_outside_cluster() {
   local names host
   local -a outsiders=()
   names=$(get_members | awk '{ print $4 }')
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
   done
-  survey_servers "${outsiders[*]}"
+  probe_etcd_servers "${outsiders[*]}"
 }
 
 # ==== 11. Rows ========================================================================================================
@@ -1782,7 +1804,7 @@ list_databases() { get_databases | jq -r '.[].id'; }
 
 # Prints the databases that --restore-database has named. The API does not list such a database until its restore has
 # created it again.
-list_requested_restorations() {
+list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
@@ -1792,7 +1814,7 @@ require_known_database() {
   local known requested
   known=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if is_listed "${database}" "${known}"; then return 0; fi
-  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
   if is_listed "${database}" "${requested}"; then return 0; fi
   known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u)
   die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
@@ -1807,33 +1829,33 @@ get_database() {
 # They include private keys.
 get_database_resources() {
   local database="$1"
-  get_stored_value "/resource_state/${database}" \
+  get_control_plane_etcd_value "/resource_state/${database}" \
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
 # Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
 # base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
 # changed them, because logging in to etcd takes as long as the query itself.
-get_instance_access() (
+get_instance_credentials() (
   local database="$1" instance="$2"
   local lock records access
   exec {lock}>>"${SCRATCH}/access"
-  flock "${lock}" || return # instances are queried side by side
+  flock "${lock}" || return # several instances are queried in parallel
   if ! grep -q "^${instance} " "${SCRATCH}/access"; then
-    records=$(read_records "/resource_state/${database}" 3>&2) || return 1
+    records=$(read_etcd_database_state "/resource_state/${database}" 3>&2) || return 1
     access=$(jq_list_instance_access -r <<<"${records}") || return
     echo "${access}" >>"${SCRATCH}/access"
   fi
   grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
 
-remember_instance_access() {
+cache_instance_credentials() {
   local records="$1"
   jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
 }
 
 # Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
+list_instances_without_data() {
   local database="$1"
   local instance directory
   get_database_resources "${database}" \
@@ -1859,28 +1881,28 @@ list_stopped_instances() {
 # ==== 2. Addresses ====================================================================================================
 
 # == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
-require_silent_former_addresses() {
+require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
     former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -1896,7 +1918,7 @@ probe_service_node() {
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
     | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
@@ -1908,11 +1930,12 @@ probe_node() {
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
-describe_ready_node() {
+# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
+# machine is up. Otherwise fails.
+describe_if_swarm_node_ready() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
@@ -1944,7 +1967,7 @@ docker_retry() {
     reported='yes'
     sleep 3
     wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
@@ -1966,13 +1989,13 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints elected or none. Without a leader, Docker says so or hangs.
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
 probe_swarm_leader() {
   local error status=0
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -2002,7 +2025,7 @@ has_too_few_managers() {
 
 # Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
 require_working_swarm() {
-  if has_started && has_too_few_managers; then
+  if has_started_restored_cluster && has_too_few_managers; then
     die 75 'the Swarm has lost its quorum again' \
       'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
   fi
@@ -2018,7 +2041,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -2067,7 +2090,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -2082,31 +2105,33 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
   local stage
   stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
-has_started() { has_stage started finished; }
+has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 8. Swarm ========================================================================================================
 
 # == restart.sh
 
-# Sets RESTARTS to the hosts that the verify script still has to restart under the given policy, with this host last. A
-# gated server is restarted under any policy, because Swarm cannot remove the gate's mount without a restart. A server
-# that joined as a new host has never seen the old cluster, so a rolling restart skips it. If all other servers are new,
-# a rolling restart skips this host too.
-select_restarts() {
+# Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
+# host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
+# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
+# that joined as a new host, because that server has never seen the old cluster. If all other servers are new, it skips
+# this host too.
+select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
   local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
@@ -2114,23 +2139,23 @@ select_restarts() {
   if [[ "${policy}" == 'all-at-once' ]]; then
     candidates=("${CLIENTS[@]}" "${candidates[@]}")
   elif ((${#VOTERS[@]} < 3)); then
-    advise 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+    advise 'No server is restarted, because stopping any of them would lose quorum. Run this script again once there are three voting members'
     return
   fi
   for host in "${candidates[@]}"; do
     if ! is_registered "${host}"; then continue; fi
     saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
-    if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
+    if [[ -n "${saved_delay}" ]] || has_marker_file "restarting.${host}"; then
       RESTARTS+=("${host}")
-    elif ! has_marker started || has_marker "restarted.${host}"; then
+    elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
       continue
-    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_restarts; }; then
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_any_host_restart; }; then
       RESTARTS+=("${host}")
     fi
   done
 }
 
-has_restarts() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
+has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # ==== 4. Service ======================================================================================================
 
@@ -2155,7 +2180,8 @@ get_deployed_hosts() {
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
 # restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
 
-# Prints the spec of a service if this command is an update of it that must not be repeated.
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
   if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
@@ -2163,7 +2189,7 @@ get_spec_before_update() {
 }
 
 # Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
+probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
@@ -2185,7 +2211,7 @@ probe_docker_result() {
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not.
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -2202,10 +2228,8 @@ probe_service_existence() {
 
 # == stack.sh
 
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
-
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
+get_service_node_constraints() {
   local deployed host
   local -a stack_services=()
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
@@ -2216,7 +2240,8 @@ get_pins() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
-# Prints a stack file with each node.id constraint set to the current node of the service above it.
+# Prints a stack file in which each node.id constraint names the Swarm node to which its service is pinned now. `pins`
+# has a line of SERVICE NODE_ID for each service.
 get_corrected_stack() {
   local file="$1" pins="$2"
   PINS="${pins}" awk '
@@ -2240,32 +2265,28 @@ get_corrected_stack() {
 # Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
 # Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
 assess_stack_file() {
-  local file
-  file=$(get_stack_file)
-  PINS=$(get_pins)
+  PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
-  if [[ ! -s "${file}" ]]; then return; fi
-  CORRECTED_STACK=$(get_corrected_stack "${file}" "${PINS}")
-  if [[ "${CORRECTED_STACK}" == "$(<"${file}")" ]]; then CORRECTED_STACK=''; fi
+  if [[ ! -s "${STACK_PATH}" ]]; then return; fi
+  CORRECTED_STACK=$(get_corrected_stack "${STACK_PATH}" "${PINS}")
+  if [[ "${CORRECTED_STACK}" == "$(<"${STACK_PATH}")" ]]; then CORRECTED_STACK=''; fi
 }
 
-is_corrected_stack_pending() {
-  local file
-  file=$(get_stack_file) || abort
-  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
+is_stack_file_update_unsaved() {
+  local file="${STACK_PATH}.corrected"
+  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
 }
 
-report_stack_file() {
-  local file name node host is_outdated='no' removed=''
+warn_about_outdated_stack_file() {
+  local name node host file="${STACK_PATH}" is_outdated='no' removed=''
   local -a pin_files=("${RUN_DIR}/pins")
-  file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    remind "${STACK_PATH} still refers to replaced Swarm nodes or old IP addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
     file+='.corrected' is_outdated='yes'
   fi
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
-    if has_marker pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+    if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
       remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
       is_outdated='yes'
     fi
@@ -2293,10 +2314,11 @@ report_deploy_command() {
     file='YOUR_STACK_FILE' place='on a Swarm manager'
   fi
   printf -v command 'docker stack deploy --resolve-image never --compose-file %q %q' "${file}" "${STACK}"
-  remind "to deploy the stack, keep the option that leaves each host its image. Run ${place}: ${command}"
+  remind "when you next deploy the stack, use --resolve-image never, so that each host keeps its current image. Run ${place}: ${command}"
 }
 
-# A deploy keeps a service's image only if the file names the same image as at the last deploy, which a label records.
+# Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
+# only if the stack file names the same image as at the last deploy, which the label com.docker.stack.image records.
 report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next
@@ -2304,7 +2326,7 @@ report_image_changes() {
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
   for host in ${deployed}; do
     next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
-    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # only the operator's shell has the variable
+    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # the image depends on a shell variable
     images=$(get_service_spec "${SERVICE_OF["${host}"]}" \
       '"\(.TaskTemplate.ContainerSpec.Image) \(.Labels["com.docker.stack.image"])"')
     read -r running previous <<<"${images}"
@@ -2322,7 +2344,7 @@ report_image_changes() {
 
 # == incident.sh
 
-get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
 # Succeeds if no host has been restored, removed or added since the last verification.
 is_verified() {
@@ -2335,11 +2357,11 @@ is_verified() {
 # == corrected-inventory.sh
 # Writes a copy of the inventory with the new addresses.
 
-# Prints the bundle's inventory with the new addresses. Prints nothing if no host has moved, or if this script was
-# copied without the rest of its bundle.
-get_corrected_inventory() {
+# Prints the bundle's inventory, updated for hosts whose IP address has changed. Prints nothing if no address has
+# changed, or if this script was copied without the rest of its bundle.
+get_inventory_with_new_addresses() {
   local file
-  if ! has_moves; then return 0; fi
+  if ! has_any_address_changed; then return 0; fi
   for file in "${SELF%/*}"/{,../}inventory.json; do
     if [[ -f "${file}" ]]; then
       replace_former_addresses . <"${file}" || return
@@ -2348,9 +2370,9 @@ get_corrected_inventory() {
   done
 }
 
-is_corrected_inventory_pending() {
+is_inventory_update_unsaved() {
   local corrected
-  corrected=$(get_corrected_inventory) || abort
+  corrected=$(get_inventory_with_new_addresses) || abort
   [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
 }
 
@@ -2369,22 +2391,22 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
@@ -2401,8 +2423,8 @@ get_record() {
 # Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
 # with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
 # Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2426,10 +2448,10 @@ jq_decode_records() {
 # after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
 # disappears from etcd when its lease expires.
 
-# Prints the seconds to wait before member keys can be trusted. A Patroni can lose its connection when etcd restarts,
-# but a new etcd leader renews every lease, so even the key of a disconnected Patroni survives for one TTL after the
-# last restart.
-get_lease_wait() {
+# Prints how many seconds to wait until a Patroni member key in etcd proves that its Patroni is connected. A Patroni can
+# lose its connection when etcd restarts, but a new etcd leader renews every lease, so even the key of a disconnected
+# Patroni survives for one TTL after the last restart.
+get_seconds_until_leases_expire() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
   ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
@@ -2443,7 +2465,7 @@ get_lease_wait() {
   echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
-wait_for_leases() {
+wait_for_patroni_leases_to_expire() {
   local deadline="$1"
   local remaining
   remaining=$((deadline - $(get_uptime)))
@@ -2458,9 +2480,10 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# To save time, the databases are checked while the script waits for the leases. This function prints those early
-# reports that are still valid: no Patroni member or leader has changed since, and the report is settled and not BROKEN.
-keep_valid_reports() {
+# To save time, the databases are first checked while the script waits for stale Patroni leases to expire. This function
+# prints the reports of that early check that are still valid. No Patroni member or leader may have changed since, and a
+# report must be neither BROKEN nor waiting for something to catch up.
+filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members
   members=$(list_patroni_members "${records}")
@@ -2472,7 +2495,7 @@ keep_valid_reports() {
 # == swarm/instance-control.sh
 # Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
-describe_restarting_instance() {
+describe_how_to_restart_instance() {
   local instance="$1"
   echo "run \"docker service ls -qf label=pgedge.instance.id=${instance}" \
     "| xargs docker service update --force --no-resolve-image\""
@@ -2480,9 +2503,10 @@ describe_restarting_instance() {
 
 # == list-instance-access.jq
 
-# Reads the result of read_records, and prints the connection details of each instance: see get_instance_access.
-# An instance that a running update has just created is not in the Control Plane's records yet. Its address comes from
-# its Patroni member key, and the superuser certificate of any other instance of the database is valid for it.
+# Reads the result of read_etcd_database_state, and prints the connection details of each instance: see
+# get_instance_credentials. An instance that a running update has just created is not in the Control Plane's records
+# yet. Its address comes from its Patroni member key, and the superuser certificate of any other instance of the
+# database is valid for it.
 jq_list_instance_access() {
   jq '
     .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
@@ -2500,8 +2524,8 @@ jq_list_instance_access() {
 
 # == build-context.jq
 
-# Reads the result of read_records, and adds this run's options and state. The Control Plane's resources are left out,
-# because they contain private keys.
+# Builds the input that the checks of all databases share: the etcd keys from read_etcd_database_state, and this run's
+# options and state. The Control Plane's resources are left out, because they contain private keys.
 jq_build_context() {
   jq '
     {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart,
@@ -2511,8 +2535,9 @@ jq_build_context() {
 
 # == select-facts.jq
 
-# Reads the API's description of a database, and the context: see inspect_databases. Prints three lines: the database's
-# name in Postgres, its encoded baseline, and the facts that are known without querying Postgres. The facts contain no
+# Collects what verification knows about a database before it queries Postgres. Reads the API's description of the
+# database, and the etcd keys and options from inspect_databases. Prints three lines: the database's name in Postgres,
+# the node metadata saved at the last backup (still encoded), and the collected facts as JSON. The facts contain no
 # secrets and no user rows, so they can be logged.
 jq_select_facts() {
   jq '
@@ -2521,9 +2546,9 @@ jq_select_facts() {
     def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
     def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 
-    # Returns the closed nodes. The API stores a new spec before applying it, so a node can still reject clients
-    # although its spec no longer has the rule. The removal record therefore lists the node as closed until the
-    # update that opens it has succeeded.
+    # Returns the nodes that are closed to clients. The API stores a new spec before applying it, so a node can still
+    # reject clients although its spec no longer has the pg_hba.conf rule. The database'\''s removal record in etcd
+    # ($record) therefore lists the node as closed until the update that opens the node has succeeded.
     def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
 
     input as $database | $database as {$id, $spec} | input as {$etcd, $run}
@@ -2573,17 +2598,17 @@ list_deployed_databases() {
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
-describe_stopping_instances() {
+describe_how_to_stop_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
 
 can_query_database() { true; }
 
-get_connection() {
+get_connection_string() {
   local database="$1" instance="$2"
   local access host port ca certificate key
-  access=$(get_instance_access "${database}" "${instance}") || return
+  access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ _ _ ca certificate key <<<"${access}"
   echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
@@ -2602,10 +2627,10 @@ get_connection() {
 #              the nodes have diverged
 jq_list_questions() {
   jq '
-    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event,
-    # latest commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing
-    # against those. On a busy database, subscribers, replicas and the archiver would never catch up with targets that
-    # move at each attempt.
+    # Merges the query results of each instance into the facts that verification has gathered about a database.
+    # Verification may make several attempts. For each primary, the sync event, latest commits and WAL segment of the
+    # first attempt are saved as `first`, and later attempts keep testing against those. On a busy database,
+    # subscribers, replicas and the archiver would never catch up with targets that moved at each attempt.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -2645,8 +2670,7 @@ jq_list_questions() {
 #   slots        the number of its logical replication slots
 #   is_read_only refuse-writes.sql is in force
 #   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for one to connect
-sql_instance_state() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_INSTANCE_STATE <<'SQL' || true
     WITH xids AS (
         SELECT n, (n % 4294967296)::text AS id
         FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
@@ -2689,7 +2713,6 @@ sql_instance_state() {
     FROM place, segment, pg_control_checkpoint(), pg_control_recovery(),
       greatest(timeline_id, min_recovery_end_timeline, segment_timeline) AS timeline
 SQL
-}
 
 # ==== 16. Verification ================================================================================================
 
@@ -2703,8 +2726,7 @@ SQL
 #                    names their database is empty
 #   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` is the
 #                    parameter that requires them, `absent` lists their slots, and `others` is its value without them
-sql_instance_readiness() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_INSTANCE_READINESS <<'SQL' || true
     WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
       standbys AS (
         SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,
@@ -2730,7 +2752,6 @@ sql_instance_readiness() {
       'hides_discards', current_setting('spock.exception_logging', true) = 'none',
       'awaited_slots', (SELECT to_jsonb(standbys) FROM standbys WHERE absent IS NOT NULL LIMIT 1))
 SQL
-}
 
 # ==== 10. Databases ===================================================================================================
 
@@ -2749,11 +2770,10 @@ SQL
 #   sequences       {SEQUENCE: {...}} with the next value and the column that the sequence feeds. The numbers are
 #                   strings, because jq would round 64-bit integers
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
-sql_node_profile() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_NODE_PROFILE <<'SQL' || true
     DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
     BEGIN
-      -- pg_sequences does not show where a sequence will begin that has not been used yet.
+      -- Read each sequence directly, because pg_sequences does not show the next value of an unused sequence.
       FOR sequence IN
         SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
       LOOP
@@ -2772,8 +2792,8 @@ sql_node_profile() {
           'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        -- Saved baselines have row filters as printed under the search path of the user, so the same path is set
-        -- here. That is safe, because this query has already been parsed when the setting takes effect.
+        -- Print row filters under the search path of the user, so that they match the text saved at earlier backups.
+        -- Changing the path is safe, because this query has already been parsed when the setting takes effect.
         WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
         GROUP BY 1),
       consumers AS (
@@ -2824,7 +2844,6 @@ sql_node_profile() {
       'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
     WHERE NOT pg_is_in_recovery()
 SQL
-}
 
 # == progress.sql
 
@@ -2839,8 +2858,7 @@ SQL
 #   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
 #   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
-sql_progress() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_PROGRESS <<'SQL' || true
     WITH applied AS (
         SELECT c.roident, max(c.timestamp) AS at
         FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
@@ -2868,17 +2886,14 @@ sql_progress() {
     LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
     LEFT JOIN applied a ON a.roident = n.node_id
 SQL
-}
 
 # == sync-event.sql
 
 # Writes a Spock sync event, a marker without user data that is sent to every subscriber, and returns its WAL position.
 # Writes: a message in the WAL
-sql_sync_event() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_SYNC_EVENT <<'SQL' || true
     SELECT spock.sync_event() - '0/0'
 SQL
-}
 
 # ==== 16. Verification ================================================================================================
 
@@ -2886,32 +2901,27 @@ SQL
 
 # Closes the current WAL segment, and returns its name.
 # Writes: the rest of the segment
-sql_close_wal_segment() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_CLOSE_WAL_SEGMENT <<'SQL' || true
     SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
 SQL
-}
 
 # == log-standby-snapshot.sql
 
 # Logs a standby snapshot on a primary. A replica's copy of a logical slot becomes usable only after the primary's slot
 # has advanced, and on an idle primary the slot cannot advance without this WAL record.
 # Writes: a record in the WAL
-sql_log_standby_snapshot() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_LOG_STANDBY_SNAPSHOT <<'SQL' || true
     DO $$ BEGIN
       IF to_regproc('pg_log_standby_snapshot') IS NOT NULL THEN PERFORM pg_log_standby_snapshot(); END IF;
     END $$
 SQL
-}
 
 # ==== 10. Databases ===================================================================================================
 
 # == list-open-transactions.sql
 
 # Describes up to three open transactions that prevent a replication slot from being created or advanced, oldest first.
-sql_list_open_transactions() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_LIST_OPEN_TRANSACTIONS <<'SQL' || true
     SELECT to_jsonb(ARRAY(SELECT format('%s, open since %s', name, date_trunc('second', began)) FROM (
       SELECT format('the transaction of session %s (user %s, application "%s")', pid, usename, application_name), xact_start
       FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND backend_type = 'client backend'
@@ -2921,7 +2931,6 @@ sql_list_open_transactions() {
       UNION ALL SELECT format('the prepared transaction %L', gid), prepared FROM pg_prepared_xacts) AS open (name, began)
       ORDER BY began LIMIT 3))
 SQL
-}
 
 # == has-commits.sql
 
@@ -2930,7 +2939,7 @@ SQL
 # replay, so a transaction without one only has to be committed. That check needs a 64-bit transaction id, which is
 # found by counting back from the next id, because the given 32-bit ids wrap around.
 sql_has_commits() {
-  fill_sql "$@" <<'SQL'
+  substitute_sql_parameters "$@" <<'SQL'
     SELECT to_jsonb(bool_and(CASE
         WHEN time IS NOT NULL THEN time::text = value
         WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
@@ -2947,7 +2956,7 @@ SQL
 
 # Returns whether the archiver has finished a WAL segment and all earlier ones, waiting up to 5 s for it to do so.
 sql_is_archived() {
-  fill_sql "$@" <<'SQL'
+  substitute_sql_parameters "$@" <<'SQL'
     DO $$ BEGIN
       FOR attempt IN 1..50 LOOP
         PERFORM FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready';
@@ -2982,9 +2991,9 @@ get_incident_age() {
 # hours before it.
 get_incident_start() {
   local current first file began
-  if has_marker id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
+  if has_marker_file id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
   first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # skips snapshots/, whose file system may hang
+  for file in plan-recovery/*-[0-9]*/id; do # this pattern avoids snapshots/, whose file system may hang
     if [[ ! -e "${file}" ]]; then continue; fi
     began=$(stat -c %Y -- "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi
@@ -3014,7 +3023,7 @@ get_published_incident_start() {
 # - With delta-apply columns, an old time also reappears after any conflict. There, a repeat counts only if the crash
 #   lies between the two commits.
 sql_find_irregularities() {
-  fill_sql "$@" <<'SQL'
+  substitute_sql_parameters "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
       incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
       crash AS ( -- a crash resets the statistics
@@ -3056,11 +3065,10 @@ SQL
 # objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
 # is the form that is saved with a backup for later comparison.
 #
-# Equal schemas can look different. A node that was copied from another has parsed its expressions twice, which moves
-# casts and parentheses, and nodes may generate different names for constraints and indexes. So constraints and indexes
-# are identified by their definitions, without casts and parentheses.
-sql_describe_schema() {
-  cat <<'SQL'
+# Equal schemas can look different. Copying a node prints its expressions and parses them again, which moves casts and
+# parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
+# identified by their definitions, without casts and parentheses.
+IFS= read -rd '' SQL_DESCRIBE_SCHEMA <<'SQL' || true
     SET TimeZone = UTC;
     WITH schemas AS (
         SELECT * FROM pg_namespace
@@ -3145,15 +3153,14 @@ sql_describe_schema() {
         UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
-}
 
 # ==== 10. Databases ===================================================================================================
 
 # == swarm/client-containers.sh
 
-# Prints the name of the client service. The name uses a hash of the host and the database, because Docker limits it to
-# 63 characters.
-get_client_service_name() {
+# Prints the name of the idle Swarm service in which this script runs psql. The name uses a hash of the host and the
+# database, because Docker limits names to 63 characters.
+get_psql_service_name() {
   local database="$1"
   local digest
   digest=$(sha256sum <<<"${HOST} ${database}") || return
@@ -3165,7 +3172,7 @@ find_service_container() {
   docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
 }
 
-probe_client_service() {
+probe_psql_service() {
   local service="$1"
   local container
   container=$(find_service_container "${service}") || return
@@ -3195,8 +3202,7 @@ probe_service_task() {
 # superuser.
 # Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
 # applications and of a row repair still wait.
-sql_configure_session() {
-  cat <<'SQL'
+IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET ROLE NONE;
     SET search_path = pg_catalog, pg_temp;
@@ -3210,20 +3216,20 @@ sql_configure_session() {
         ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
     END $$;
 SQL
-}
 
 # ==== 16. Verification ================================================================================================
 
 # == merge-answers.jq
 
-# Reads a baseline, the facts about a database, and the instances' query results. Prints two objects: the facts merged
-# with those results, and the bulky node profiles and schemas, which are the input of compare_nodes.
+# Reads the node metadata saved at the last backup, the facts about a database, and the instances' query results. Prints
+# two objects. The first is the facts merged with those results. The second has the nodes' replication metadata and
+# schemas, which are large, and which only compare_node_metadata_and_schemas needs.
 jq_merge_answers() {
   jq '
-    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event,
-    # latest commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing
-    # against those. On a busy database, subscribers, replicas and the archiver would never catch up with targets that
-    # move at each attempt.
+    # Merges the query results of each instance into the facts that verification has gathered about a database.
+    # Verification may make several attempts. For each primary, the sync event, latest commits and WAL segment of the
+    # first attempt are saved as `first`, and later attempts keep testing against those. On a busy database,
+    # subscribers, replicas and the archiver would never catch up with targets that moved at each attempt.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -3237,10 +3243,9 @@ jq_merge_answers() {
 
 # == observation.sh
 
-# Prints how the nodes differ in their replication metadata and their schemas. Only the differences go into the facts,
-# because the complete data can take megabytes. The operator can accept the schema differences by giving their ID to
-# --approve.
-compare_nodes() {
+# Prints how the nodes differ in their replication metadata and their schemas. Only the differences are printed, because
+# the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
+compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
   local gaps differences id
   gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
@@ -3254,9 +3259,9 @@ compare_nodes() {
 
 # == find-gaps.jq
 
-# Reads the nodes' current profiles and their baseline (see add_baseline). Prints an array of gaps, in the order in
-# which to fix them. A gap is a replication set, table, subscription, sequence, view or extension that is not as
-# expected. Each has these fields:
+# Finds the "gaps" in a database: the replication sets, tables, subscriptions, sequences, views and extensions that are
+# missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last backup (see
+# add_saved_metadata). Prints an array of gaps, in the order in which to fix them. Each has these fields:
 #   node, kind, text   the node that has the gap, the kind of object, and a description
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement is known to be right, so no operator has to decide about it
@@ -3266,31 +3271,32 @@ jq_find_gaps() {
   jq '
     # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
     # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
-    # add_baseline.
+    # add_saved_metadata.
     def nodes: .profiles | keys[];
 
-    # If no node has the system identifier that the baseline recorded for it, the baseline is taken to belong to an
-    # earlier database with the same id, and is ignored.
+    # Ignores the baseline (the node metadata saved at the last backup) if none of its system identifiers matches a
+    # current node. Such a baseline is assumed to belong to an earlier database with the same id.
     def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
       else .baseline = {} end;
 
-    # A node that kept its disk (an original) still has its metadata, but a rebuilt node has only what the Control
-    # Plane gave it. A rebuilt node is recognized by a new system identifier or, without a baseline, by having been
-    # copied from another node.
+    # An "original" node has kept its disk, and with it its replication sets and sequences. A rebuilt node has only the
+    # defaults of the Control Plane. A rebuilt node is recognized by a new system identifier or, without a baseline, by
+    # having been copied from another node.
     def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
       | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
     def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
     def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-    # Returns one part of the baseline of a rebuilt node. Returns nothing if that part has changed on an original
-    # node since the backup, because the change was then deliberate and the baseline is out of date.
+    # Returns the value that one `part` of the metadata of a rebuilt node had at the last backup. Returns nothing if
+    # that part has since changed on a surviving node: the change was then deliberate, and the saved value is out of
+    # date.
     def recorded($node; part):
       select(all(originals as $other | (.baseline[$other] | part) as $before
         | $before == null or $before == (.profiles[$other] | part); .))
       | .baseline[$node] | part | values;
 
-    # Returns the original nodes, which serve as examples for a rebuilt node where the baseline has no answer. The
-    # node that it was copied from comes first.
+    # Returns the nodes that were not rebuilt, starting with the one from which $node was copied. If the last backup did
+    # not record some metadata of the rebuilt $node, these nodes show what that metadata should be.
     def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
 
     def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
@@ -3328,8 +3334,8 @@ jq_find_gaps() {
           ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
             + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
             + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
-      + if .sets == [] then {text: "\($node) replicates \($table), which should be local"}
-        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have this one"}
+      + if .sets == [] then {text: "\($node) replicates \($table), which should be local to that node"}
+        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have the filter in this statement"}
         else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
       + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
@@ -3347,8 +3353,9 @@ jq_find_gaps() {
       | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
         sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-    # The Control Plane subscribes only to the default sets when it adds a node, in both directions. Whether another
-    # set is needed follows from the baseline, or else from the subscriptions between the original nodes.
+    # The Control Plane subscribes only to the default sets when it adds a node, in both directions. Any other set is
+    # needed if the subscription had it at the last backup. If the backup does not say, the subscriptions between the
+    # surviving nodes decide.
     def should_subscribe($node; $provider; $set):
       if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
         any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
@@ -3366,15 +3373,15 @@ jq_find_gaps() {
         repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
     # Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
-    # beginning. Without a baseline the range of the lost node is unknown, so the suggested statement starts a new
-    # range far above all values in use.
+    # beginning. If no backup has recorded the sequence, the range of the lost node is unknown, so the suggested
+    # statement starts a new range far above all values in use.
     def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
       | [expected_sequence($node; $name)][0] as $before
       | [.profiles[].sequences[$name] | select(.is_called).next] as $used
       | {$node, kind: "sequence"}
       + if $before then
           select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
-          | {text: "the sequence \($name) on \($node) has restarted. This skips a million values after the last backup",
+          | {text: "the sequence \($name) on \($node) has restarted. This statement moves it a million values past its position at the last backup",
             sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
               + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
         else
@@ -3382,7 +3389,7 @@ jq_find_gaps() {
           | select(.profiles[$node].tables[$now.table // ""] != [])
           | ([nodes] | index([$node]) + 1) as $rank
           | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
-          | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",
+          | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
             sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
               + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
         end;
@@ -3429,18 +3436,19 @@ jq_compare_schemas() {
 # and it can be applied only once. etcd keeps the used IDs of each database. If a later choice would get a used ID, the
 # hash is hashed again to give a new ID, so that the old command matches no choice.
 
-# Prints the used IDs as a JSON array, or fails.
-get_used_approvals() {
+# Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
+get_used_approval_ids() {
   local database="$1"
   retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
-# Prints the approval ID of the choice that this text describes, or fails. The IDs for row repairs are computed in the
-# same way by make_id in offer-choices.sql, because the descriptions of those choices never leave Postgres.
+# Prints the ID that the operator must pass to --approve to accept what `description` says, or fails. The ID is a hash
+# of that text. Row repairs get their IDs in the same way, but from make_id in offer-choices.sql, because their
+# descriptions never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash
-  used=$(get_used_approvals "${database}") && hash=$(sha256sum <<<"${database} ${description}") || return
+  used=$(get_used_approval_ids "${database}") && hash=$(sha256sum <<<"${database} ${description}") || return
   while [[ "${used}" == *"\"${hash:0:8}\""* ]]; do hash=$(sha256sum <<<"${hash}") || return; done
   echo "${hash:0:8}"
 }
@@ -3484,8 +3492,8 @@ jq_assess_database() {
     # $voters is the output of list_voting_members.
     def list_unknown_servers($voters):
       [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];
-    # Reads the observed state of a database (see observe_rows), and lists each reason why its nodes may have different
-    # rows.
+    # Lists each reason why the nodes of a database may have different rows, such as missed or discarded commits.
+    # The input is the result of gather_row_divergence_evidence.
     def describe_loss:
       if .node == .origin then "\(.node) may have lost commits of its old primary"
       else "\(.node) may have missed commits of \(.origin)" end;
@@ -3506,11 +3514,11 @@ jq_assess_database() {
     def obstacle_rules:
       rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
       rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
-        "\(.run.host) has no instance of it, so Postgres accepts no query from there"; empty) + {is_final: true},
+        "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
       rule("unreadable"; "unknown"; .obstacle == "unreadable";
         "could not read it from the API"; "check the Control Plane log"),
       rule("inspection-failed"; "unknown"; .obstacle == "failed";
-        "this script could not gather or judge its facts"; "plan-recovery/log has them. Run this script again"),
+        "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
       rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
 
     # Since Control Plane 0.11, a stopped instance makes its database degraded.
@@ -3622,10 +3630,10 @@ jq_assess_database() {
           + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
         rule("dead-connection"; "broken";
           $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
-          "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which ends it")
+          "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which restarts the Spock worker")
           + {is_final: true, action: "restart \(.id) \($slot) \($db.name)"},
         rule("behind-without-standby"; "broken"; $is_behind and $provider.state.awaited_standbys;
-          "\($it) is behind while \($from) has no synchronous standby"; "bring one back, or see no-primary.md"),
+          "\($it) is behind while \($from) has no synchronous standby"; "bring a standby back, or see no-primary.md"),
         rule("behind"; "broken"; $is_behind;
           "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
@@ -3638,9 +3646,9 @@ jq_assess_database() {
       | rule("provider-unreachable"; "broken"; .value.is_down;
         "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-    # Reports a gap in the replication metadata of a node: see jq_find_gaps. A gap may close by itself if a
-    # replicated DDL statement is still on its way. A gap that a rebuild has caused will not, except for a missing
-    # table.
+    # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node:
+    # see jq_find_gaps. The script waits and checks again, because a replicated DDL statement may still be on its way.
+    # If rebuilding the node has caused the problem, waiting can help only for a missing table.
     def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
       + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
@@ -3669,14 +3677,17 @@ jq_assess_database() {
         rule("replica-slot-missing"; "at risk"; true;
           $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
-    # Applies only to a database with several nodes, because only a Spock subscriber reads the logical slots.
+    # Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
+    # snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
+    # slots.
     def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
       .readiness.lacks_snapshots and ($db.nodes | length) > 1;
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
       "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 
-    # Reports work that these scripts have begun and not finished. A node is also closed if somebody has submitted
-    # an old spec with the closing rule. No record lists that node, so the remedy has to include --database.
+    # Reports work that these scripts have begun and not finished. A node also rejects clients if somebody has
+    # resubmitted an old spec that contains the pg_hba rule with which these scripts close a node. The scripts have no
+    # record of that node, so the suggested command has to include --database.
     def unfinished_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
           "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -3710,7 +3721,7 @@ jq_assess_database() {
 
     # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
     # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
-    # decision, or that it refused to start. Only in the first case has it stored a new verdict.
+    # decision, or that it refused to start. Only in the first case has it saved a new result in etcd.
     def is_compared: .comparison.mode == "apply"
       and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
@@ -3718,16 +3729,16 @@ jq_assess_database() {
       | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
         (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-    # Only the first rule that applies is reported, but with all of its findings.
+    # The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.
     def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
       [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
-        "could not tell whether its nodes have missed anything"; empty)],
+        "could not tell whether its nodes have missed any commits"; empty)],
       [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
       [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
         "its rows could not be compared"; "see the error above")],
       [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
       [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
-        "a dry run records no verdict on its rows"; "see the comparison above")],
+        "a dry run does not save the result of comparing its rows"; "see the comparison above")],
       [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
       | select(. != []))[];
 
@@ -3754,7 +3765,8 @@ jq_assess_database() {
         ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
         (.gaps[] | gap_rules))] as $health
 
-    # Before a closed node is opened, only the health rules above apply. The rest is for the final verdict.
+    # The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
+    # only the health rules above.
     | (.run.purpose == "verdict") as $is_verdict
     | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
     | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
@@ -3765,9 +3777,10 @@ jq_assess_database() {
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
       ($replicas[] | snapshot_rules($db)),
       (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-    # A finding adds a repair note only if the same note is not listed yet. For a basic fault, notes that a row
-    # comparison has already covered do not count: rows are not compared while such a fault lasts, so the fault must
-    # have occurred again since. Notes that other hosts have left in etcd are always added.
+    # Collect the new repair notes, which are saved warnings that rows may be missing. A note is not added twice, with
+    # one exception: a health fault adds its note again if the rows have been compared since. Rows are not compared
+    # while such a fault lasts, so the fault must have recurred. Notes that other hosts have left in etcd are always
+    # added.
     | [.notes[]?] as $listed
     | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
     | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
@@ -3819,10 +3832,10 @@ list_local_instances() {
   done
 }
 
-describe_created_database() {
+describe_database_not_in_backup() {
   local database="$1"
   local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
+  stop_advice=$(describe_how_to_stop_instances "${database}")
   echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
@@ -3831,8 +3844,8 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 
 # == verification.sh
 
-# Succeeds if a report asks for an action that begins with this text.
-has_action() {
+# Succeeds if the verification report of any database asks for the given kind of action, such as `restart`.
+has_requested_action() {
   local action="$1" reports="$2"
   # shellcheck disable=SC2016  # a jq variable
   is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
@@ -3840,7 +3853,7 @@ has_action() {
 
 # Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
 # Then assesses that database again with the result, and updates REPORTS.
-compare_doubtful_rows() {
+compare_rows_where_needed() {
   local mode="$1"
   local doubtful database status outcome report others
   local -a arguments=()
@@ -3851,7 +3864,7 @@ compare_doubtful_rows() {
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
-    outcome=$(get_verdict "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
+    outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
       '{verdict: {run, notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
@@ -3866,8 +3879,8 @@ compare_doubtful_rows() {
 # The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
 # that result without reading any rows.
 
-# Prints the latest verdict, or {}. See jq_build_verdict.
-get_verdict() {
+# Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
+get_comparison_result() {
   local database="$1"
   retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
@@ -3898,12 +3911,12 @@ require_healthy_databases() {
   lists=$(jq -sr 'def having(finding): map(select(any(.findings[]; finding)).id) | sort | join(",");
     [having(.status == "broken"), having(.status == "unknown"), having(true)] | join(";")' <<<"${reports}")
   IFS=';' read -r broken unverified unfinished <<<"${lists}"
-  if [[ -n "${broken}${unverified}" ]]; then log "The facts behind that table: ${reports//$'\n'/ }"; fi
+  if [[ -n "${broken}${unverified}" ]]; then log "The facts behind the table of databases: ${reports//$'\n'/ }"; fi
   if [[ -n "${broken}" ]]; then
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
   elif [[ -n "${unverified}" ]]; then
-    report_remote_verifications "${reports}"
+    advise_verifying_on_other_hosts "${reports}"
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
       "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
   elif [[ -n "${unfinished}" ]]; then
@@ -3925,12 +3938,12 @@ jq_format_database_table() {
     | (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
       ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
       ($uncompared | map(select(.status == "ok").id) | select(. != [])
-        | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
+        | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
 }
 
 # == summarize-databases.jq
 
-# Reads an array of reports, and prints the lines for the summary of recover.sh.
+# Reads the verification reports of all databases as an array, and prints their statuses for recover.sh's final summary.
 jq_summarize_databases() {
   jq '
     def names: map(.id) | sort | join(", ");
@@ -3945,11 +3958,11 @@ jq_summarize_databases() {
 # == relocation.sh
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-report_moves() {
+report_changed_host_addresses() {
   local moves corrected task='correct these addresses in your inventory, compile it'
-  if ! has_moves; then return 0; fi
-  moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
-  corrected=$(get_corrected_inventory)
+  if ! has_any_address_changed; then return 0; fi
+  moves=$(list_address_changes | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_inventory_with_new_addresses)
   if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
   warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
 finished, ${task}, and set up every server with the new bundle"
@@ -4038,7 +4051,8 @@ has_stack_variables() {
   has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
 }
 
-# Prints the values at the paths that match an extended regular expression.
+# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
+# expression.
 get_stack_values() {
   local stack="$1" pattern="$2"
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
@@ -4065,7 +4079,7 @@ has_tag() {
 # == swarm/remote.sh
 
 # There is nothing to report on Swarm, where every database can be queried from this host.
-report_remote_verifications() { :; }
+advise_verifying_on_other_hosts() { :; }
 
 # ==== 12. Promotion ===================================================================================================
 
@@ -4078,9 +4092,9 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope}" 'resumes replication with any other node that is back'
+    announce_planned_effect "${scope}" 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
 }
 
 # #### Rarer paths #####################################################################################################
@@ -4089,9 +4103,9 @@ announce_unfinished_promotions() {
 
 # == corrected-inventory.sh
 
-write_corrected_inventory() {
+save_inventory_with_new_addresses() {
   local corrected
-  corrected=$(get_corrected_inventory)
+  corrected=$(get_inventory_with_new_addresses)
   run write_file plan-recovery/inventory.json <<<"${corrected}"
 }
 
@@ -4100,17 +4114,15 @@ write_corrected_inventory() {
 # == stack.sh
 
 write_corrected_stack() {
-  local file
-  file=$(get_stack_file)
   # Change: write ${STACK_FILE}.corrected
-  run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
+  run write_file "${STACK_PATH}.corrected" <<<"${CORRECTED_STACK}"
 }
 
 # ==== 10. Databases ===================================================================================================
 
 # == api.sh
 
-die_unreadable() {
+die_database_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
@@ -4119,13 +4131,13 @@ die_unreadable() {
 
 # Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
 # through `run`.
-query_instance() { query_within 30 "$@"; }
+query_instance() { query_with_timeout 30 "$@"; }
 
 # == swarm/client-containers.sh
 
 # Runs a command in a temporary service on an instance's host, and prints the output. The service has the instance's
 # image, networks and certificates, but not its data.
-run_beside_instance() (
+run_in_temporary_service() (
   local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
   local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
   local option_lines lock status=0
@@ -4134,9 +4146,9 @@ run_beside_instance() (
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" || return # a database's queries take turns with the one service
+  flock "${lock}" || return # all queries of a database use the same service name, so they must take turns
   # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left the service behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
@@ -4151,27 +4163,28 @@ run_beside_instance() (
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
 # but cannot deploy them again by itself: every update needs a running primary.
 
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+# Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
+# causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
+# later.
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
+  # Map each host to its Swarm node id. Skip hosts that have not returned, whose ids still belong to the old Swarm.
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
     ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
+    recreate_database_swarm_objects "${database}" "${nodes}"
   done
-  repin_database_services "${nodes}"
+  update_service_node_constraints "${nodes}"
 }
 
 # Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
 # new Swarm node id, but its services are still pinned to the old id and cannot start.
-repin_database_services() {
+update_service_node_constraints() {
   local nodes="$1"
   local changes service old_constraint new_constraint
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
@@ -4185,10 +4198,10 @@ repin_database_services() {
   done <<<"${changes}"
 }
 
-restore_database() {
+recreate_database_swarm_objects() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')
@@ -4259,12 +4272,12 @@ jq_list_query_options() {
 
 # == approvals.sh
 
-# Records these IDs, given as a JSON array, as used.
-use_up_approvals() {
+# Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.
+mark_approval_ids_used() {
   local database="$1" ids="$2"
   local used updated
   if [[ "${ids}" == '[]' ]]; then return 0; fi
-  used=$(get_used_approvals "${database}") || die_etcd_unreadable
+  used=$(get_used_approval_ids "${database}") || die_etcd_unreadable
   updated=$(jq -nc 'input + input | unique' <<<"${used} ${ids}")
   if [[ "${updated}" == "${used}" ]]; then return 0; fi
   # Rarely: an approved choice has been applied
@@ -4276,19 +4289,19 @@ use_up_approvals() {
 
 # == verification.sh
 
-# Records that the schemas differ on purpose. The approval is the ID, followed by the differences in base64.
+# Records that the schemas differ on purpose. `approval` is the --approve ID, followed by the differences in base64.
 accept_schema_differences() {
   local database="$1" approval="$2"
   local id differences
   read -r id differences <<<"${approval}"
   # Change: etcdctl put plan-recovery/schemas/<database>
   base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
-  use_up_approvals "${database}" "[\"${id}\"]"
+  mark_approval_ids_used "${database}" "[\"${id}\"]"
 }
 
 # Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at
 # another address. Nothing then resets the subscriber's old connection, and TCP takes a quarter of an hour to time out.
-restart_worker() {
+restart_spock_apply_worker() {
   local database="$1" worker="$2"
   local instance slot name sql
   read -r instance slot name <<<"${worker}"
@@ -4303,7 +4316,7 @@ restart_worker() {
 # Terminates the apply worker of a subscription, but only if the worker is waiting for data. Spock starts a new one.
 # Writes: pg_terminate_backend
 sql_restart_worker() {
-  fill_sql "$@" <<'SQL'
+  substitute_sql_parameters "$@" <<'SQL'
     SELECT count(pg_terminate_backend(pid, 5000)) AS restarted_workers FROM pg_stat_activity, spock.subscription
     WHERE sub_slot_name = :'slot' AND backend_type = format('spock apply %s:%s', datid, sub_id)
       AND wait_event_type = 'Extension'
@@ -4322,11 +4335,12 @@ SQL
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
-# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -4347,58 +4361,61 @@ stop_child_scripts() {
 # Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
 add_exit_hook() {
   local hook="$1"
-  : >"${SCRATCH%%/databases/*}/exit-hook.${hook}"
+  : >"${SHARED_SCRATCH}/exit-hook.${hook}"
 }
 
 # == consequences.sh
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
-# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
-# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
-announce_consequence() {
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. Subjects with the same `outcome` share a line in the prompt.
+announce_planned_effect() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
     add_to_summary "Consequence: ${subject} ${outcome}"
-  elif ! is_held_to_confirmation; then
+  elif ! has_operator_confirmed_script; then
     return 0
   elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
-    request_option --confirm ''
+    request_prompt_for_option --confirm ''
     exit 75
   fi
 }
 
-# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
-# confirmation of phase 1 instead, and a child script by that of the script that starts it.
-is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible() {
+add_irreversible_effect() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
-print_detail() {
+print_dry_run_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
 
-get_existing_parent() {
+get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
 }
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -4416,8 +4433,8 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -4425,9 +4442,9 @@ has_generated_config() {
 }
 
 # == failures.sh
-# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
-# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
-# function that a condition calls, so each read in such a function has to check its own status.
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -4437,18 +4454,18 @@ abort() {
   report_failed_read "${status}" "${BASH_LINENO[0]}"
 }
 
-# Succeeds for the statuses with which `die` exits, once it has reported an error.
-is_reported() {
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
   local status="$1"
   ((status >= 64 && status <= 78))
 }
 
-# Exits, and says what could not be read and what is left undone.
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
-  if is_reported "${status}"; then exit "${status}"; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
@@ -4475,74 +4492,78 @@ is_true() {
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
-  has_status 1 || abort
+  has_exit_status 1 || abort
   return 1
 }
 
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
-has_status() {
+has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
-# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
-# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
-# error, programs often go on to blame their input.
-has_answered() {
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
-  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
   [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-is_fault_of_machine() {
+is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
   local others='no space left|disk quota exceeded|read-only file system|too many open files'
   [[ "${output,,}" =~ ${memory}|${others} ]]
 }
 
-is_access_failure() {
+is_permission_or_io_error() {
   local output="$1"
   local pattern='permission denied|operation not permitted|input/output error|stale file handle'
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
-# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
-  if is_fault_of_machine "${output}"; then
+  if is_out_of_resources_error "${output}"; then
     die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
       'check free -m, df and ulimit -a, then run this script again'
   fi
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered, and otherwise reports its failure.
-check_answer() {
+# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
+# failure.
+report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
-# (see has_answered). Any other failure ends the script.
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
-get_response() {
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
@@ -4550,20 +4571,21 @@ get_response() {
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
-# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
   (
-    report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
     echo "$!" >"${SCRATCH}/heartbeat.pid"
   )
   HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
@@ -4582,7 +4604,7 @@ stop_heartbeat() {
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
 # `question` suspends the reports during a prompt.
-report_silence() {
+print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
     status=0
@@ -4634,14 +4656,14 @@ has_same_items() {
   done
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
@@ -4660,7 +4682,7 @@ get_ip_addresses() {
   elif entries=$(with_timeout 10 getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    has_status "${not_found}" || has_status "${timed_out}"
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
 }
 
@@ -4670,12 +4692,12 @@ is_ip_address() {
   [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
 }
 
-is_same_family() {
+is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-has_address() {
+has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
@@ -4700,8 +4722,8 @@ get_route() {
   fi
 }
 
-# Prints a URL with another address in it.
-get_url_at() {
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
   local url="$1" address="$2"
   if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
@@ -4739,29 +4761,31 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
-name_if_listening() {
+print_endpoint_if_listening() {
   local seconds="$1" endpoint="$2"
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
-is_peer_failure() {
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
+is_http_or_network_error() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
   local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
@@ -4788,7 +4812,7 @@ set_option() {
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
   case "${placeholder}" in
-    *FILE) # the script changes its working directory
+    *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
@@ -4808,7 +4832,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of these flags that were given, and their values, one word per line.
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -4849,10 +4873,11 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -4865,37 +4890,39 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Warns about something that the operator has to do later. Under recover.sh, it is deferred to the final summary.
+# Warns about a task that the operator has to do later. If recover.sh runs this script, the warning appears in the
+# summary that recover.sh prints at the end.
 remind() {
   local text="$1"
-  if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+  if is_run_by_recover_sh; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Tells recover.sh to prompt the operator for an option after this script has exited.
-request_option() {
+request_prompt_for_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice, except under recover.sh, whose final summary gives the advice instead.
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
 advise() {
   local text="$1"
-  if is_guided; then debug "${text}"; else info "${text}"; fi
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -4939,7 +4966,7 @@ freeze_process_tree() {
 # == sql.sh
 
 # Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
-fill_sql() {
+substitute_sql_parameters() {
   local sql variable value quote="'"
   IFS= read -rd '' sql || true
   for variable in "$@"; do
@@ -4956,7 +4983,7 @@ fill_sql() {
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)" || return
+  commands+="|$(get_service_command_pattern)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -4968,13 +4995,13 @@ add_sudo() {
 # == swarm/sudo.sh
 
 # Prints a pattern for the commands that manage services, which need root.
-get_service_commands() {
+get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
 }
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
-# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -4988,10 +5015,11 @@ with_timeout() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
+  # exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
 
@@ -5022,21 +5050,21 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
-# not help.
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits after a timeout, and first suggests waiting longer.
-die_waiting() {
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
     "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
 }
 
-# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
@@ -5051,7 +5079,7 @@ get_deadline() {
 }
 
 # Succeeds until the uptime has reached a deadline.
-is_before() {
+is_before_deadline() {
   local deadline="$1"
   local now
   now=$(get_uptime) || abort
@@ -5060,7 +5088,7 @@ is_before() {
 
 # == tools.sh
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
@@ -5074,7 +5102,7 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -5084,7 +5112,7 @@ use_bundled_tools() {
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
 # 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
-require_reviewed_tools() {
+require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
   if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
@@ -5092,7 +5120,7 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
@@ -5154,12 +5182,12 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
+  if ! has_support_for_options df --output=avail / || ! has_support_for_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
 # like a lock conflict or a damaged file, so this check comes first.
@@ -5185,18 +5213,19 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  announce_part # the last step may have started another script
+  print_review_section_title # the last step may have started another script
   log "== ${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_detail "  ${title}"
-    for line in "${plan[@]}"; do print_detail "    ${line}"; done
-    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
-    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
@@ -5204,10 +5233,11 @@ step() {
   fi
 }
 
-# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
-announce_part() {
+# When recover.sh runs this script, prints the title of the section of REVIEW.html that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
   local last
-  if ! is_guided; then return 0; fi
+  if ! is_run_by_recover_sh; then return 0; fi
   last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
   if [[ "${last}" == "${PART}" ]]; then return 0; fi
   print_line "Part: ${PART}"
@@ -5216,7 +5246,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # for the ERR trap
+  local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -5225,11 +5255,11 @@ run() {
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
-report_failure() {
+report_failed_command() {
   local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if is_reported "${status}"; then exit "${status}"; fi
-  if is_guided; then retry='run recover.sh again'; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
@@ -5252,24 +5282,24 @@ clean_up() {
   trap - ERR
   trap '' TERM # a second signal would interrupt the cleanup
   set +e
-  if ((status == 70)); then status=1; fi # see `die`
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
     if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
   done
   stop_heartbeat
   log "exit status ${status}"
-  rm -rf -- "${SCRATCH:?}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
   exit "${status}"
 } 2>/dev/null
 
 # Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
 # killed while a tool that it started keeps running, no new run can start until that tool has exited.
-enter_data_dir() {
+lock_and_enter_data_dir() {
   local directory
-  directory=$(get_existing_parent "${DATA_DIR}")
-  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
@@ -5283,11 +5313,11 @@ enter_data_dir() {
 }
 
 # Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
-start_log() {
+move_log_to_disk() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
     mkdir -p -- "${DATA_DIR}"
-    enter_data_dir
+    lock_and_enter_data_dir
   fi
   mkdir -p -- plan-recovery
   LOG_FILE="${DATA_DIR}/plan-recovery/log"
@@ -5295,11 +5325,11 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
-# statement of what cannot be undone. This applies only to scripts that describe their consequences.
-assess_consequences() {
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
-  if is_dry_run || is_held_to_confirmation; then
+  if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
     describe_consequences
   fi
@@ -5314,32 +5344,33 @@ main() {
 
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
   start_heartbeat
-  announce_part
+  print_review_section_title
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock
-  enter_data_dir
+  lock_and_enter_data_dir
   use_bundled_tools
   load_new_addresses .
   preflight
-  assess_consequences
+  assess_planned_effects
 
   if is_dry_run; then
-    print_detail 'Preflight checks passed. With --apply, this script will:'
+    print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
     add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
-  start_log "$*"
+  move_log_to_disk "$*"
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
@@ -5351,7 +5382,7 @@ shopt -s inherit_errexit || exit 69 # needs bash 4.4
 umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
-RUN_DIR=''            # plan-recovery/PLAN-N, once a preflight check has found out which recovery this is
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

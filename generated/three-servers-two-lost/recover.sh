@@ -75,7 +75,7 @@
 #   ---- run          how a script is started
 #   ---- confirm      what is shown and asked before a change. A short review can stop after this
 #   ---- observe      how this host and the cluster are read
-#   ---- decisions    what the operator has decided about lost hosts
+#   ---- decisions    which lost hosts the operator has decided to replace or retire
 #   ---- ask          the questions on a terminal
 #   ---- report       the summary, and where to continue
 #   ---- status       the output of --status
@@ -197,28 +197,28 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
 # Observes the cluster, then repeatedly decides on the next step and carries it out. The cluster is observed again after
 # every change. The loop ends when a step calls `finish`, which exits.
 main() {
-  start_in_bundle "$@"
-  open_summary
+  initialize_from_bundle "$@"
+  open_summary_file
   if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
-  require_own_bundle
+  require_matching_recovery_host
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
   log_in
   REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --promote --rebuild)
   observe_cluster
-  if may_be_starting && wait_for_own_start; then observe_cluster; fi
-  recall_decisions
-  if is_status_only; then PLAN_GUIDED='status'; elif is_attended; then interview; fi
-  keep_piped_identity
+  if may_be_starting && wait_for_local_control_plane; then observe_cluster; fi
+  load_saved_host_decisions
+  if is_status_only; then PLAN_GUIDED='status'; elif is_interactive; then interview; fi
+  cache_piped_private_key
   require_valid_host_options
-  edit_decisions
+  update_lost_host_decisions
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   observe_this_host
   observe_old_cluster
   report_old_cluster
   if is_status_only; then report_progress; fi
-  warn_of_late_hold
+  warn_of_late_hold_promotions
   if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 runs them later
   while true; do
     decide
@@ -227,7 +227,7 @@ main() {
   done
 }
 
-require_own_bundle() {
+require_matching_recovery_host() {
   if [[ "${OPTIONS['--recovery-host']:-${RECOVERY_HOST}}" != "${RECOVERY_HOST}" ]]; then
     die 64 "this bundle recovers on ${RECOVERY_HOST}" "recover on ${OPTIONS['--recovery-host']} ${OTHER_BUNDLE_ADVICE}"
   fi
@@ -245,7 +245,8 @@ require_valid_host_options() {
       die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}. This one is ${HOST}"
     elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && ! can_reattach "${host}"; then
       die 64 "${host} cannot be reattached: it is destroyed, a client host, or has no script for that" "use --replace ${host}"
-    elif is_listed "${host}" "${OPTIONS[--return]:-}" && is_listed "${host}" "${OPTIONS[--also]:-},${DESTROYED_HOSTS}"; then
+    elif is_listed "${host}" "${OPTIONS[--return]:-}" \
+      && is_listed "${host}" "${OPTIONS[--also]:-},${DESTROYED_HOSTS}"; then
       die 64 "--return names ${host}, but --also or the inventory says that it is lost" 'leave one of them out'
     elif is_listed "${host}" "${OPTIONS[--return]:-}" && is_removal_requested "${host}"; then
       die 64 "--return names ${host}, but so does --replace or --retire" 'leave one of them out'
@@ -253,9 +254,9 @@ require_valid_host_options() {
   done
 }
 
-# Warns if --hold-promotions is given too late. Phase 1 decides whether to hold every node and saves that decision in
-# the preflight record, so the option has no effect once quorum is restored.
-warn_of_late_hold() {
+# Warns if --hold-promotions is given too late. Phase 1 decides whether to block the promotions of every database node,
+# and saves that decision. The option therefore has no effect once quorum is restored.
+warn_of_late_hold_promotions() {
   local record="${DATA_DIR_OF["${HOST}"]}/plan-recovery/seal"
   if [[ -z "${OPTIONS['--hold-promotions']:-}" || -z "${FINISHED_PHASES}" ]]; then return; fi
   if [[ -e "${record}" ]] && has_match -x 'current yes' "${record}"; then
@@ -266,13 +267,13 @@ warn_of_late_hold() {
 can_reattach() {
   local host="$1"
   local row
-  row=$(find_row "${host}" reattach) || abort
+  row=$(find_script_row "${host}" reattach) || abort
   [[ -n "${row}" ]] && ! is_removal_requested "${host}"
 }
 
 # Opens a temporary file as descriptor 8. The scripts that recover.sh starts append their results there, so that it can
 # print one summary at the end. The file is unlinked at once, so nothing is left behind.
-open_summary() {
+open_summary_file() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
   exec 8>>"${file}"
@@ -282,50 +283,50 @@ open_summary() {
 
 # Keeps the backup's private key in memory if it does not come from a regular file. A pipe can be read only once, but
 # both the dry run and --apply need the key, so start_script passes it to each of them.
-keep_piped_identity() {
+cache_piped_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -f "${identity}" || -n "${IDENTITY}" ]]; then return; fi
-  IDENTITY=$(read_identity "${identity}")
+  IDENTITY=$(read_age_private_key "${identity}")
   OPTIONS[--identity]='/dev/fd/9'
 }
 
 # ---- decide: these functions read only variables, so the same observations always lead to the same action.
 
-# This table decides the next step, both for a real run and for --status. The rows are tried from the top, and the first
-# row whose observation (a function) succeeds is chosen. The stages are in the same order as SCRIPTS. All replacement
-# hosts join before the operator returns to the recovery host, so that each database is updated only once. The next step
-# is one of:
+# This table decides the next step, both for a real run and for --status. Each row names a function in its OBSERVATION
+# column. The rows are tried from the top, and the first row whose function succeeds is chosen. The stages are in the
+# same order as the list of scripts, SCRIPTS. All replacement hosts join before the operator returns to the recovery
+# host, so that each database is updated only once. The next step is one of:
 #   run ROLE...   run this host's next script with one of these roles, if the observation is true of its target host
 #   hand-over     send the operator to another host, for the row of SCRIPTS that the observation has stored in ROW
 #   any other     end the run: see `act`
 readonly TRANSITIONS='
-  STAGE      OBSERVATION                NEXT STEP
-  outage     find_old_cluster_host      hand-over
-  outage     is_waiting_for_voters      wait
-  outage     has_nothing_to_report      idle
-  outage     find_removal_of_this_host  hand-over
-  quorum     needs_quorum               run prepare restore rewrite start
-  return     is_returning               run reattach client-restart
-  removal    is_given_up                run remove
-  join       is_joining                 run join
-  clients    is_client_pending          run client-swarm client-clear client-join clients
-  clients    find_next_client           hand-over
-  clients    find_waiting_client        hand-over
-  databases  find_server_for_status     hand-over
-  databases  needs_instances            run re-add
-  verify     true                       run verify
-  end        is_cluster_unreadable      inconclusive
-  end        find_other_host            hand-over
-  end        find_first_verification    hand-over
-  end        is_addition_postponed      postponed
-  end        find_replacement           hand-over
-  end        find_recovery_host         hand-over
-  end        has_other_databases        other-databases
-  end        has_unrestored_databases   unrestored
-  end        true                       finished'
+  STAGE      OBSERVATION                     NEXT STEP
+  outage     find_old_cluster_host           hand-over
+  outage     is_waiting_for_voters           wait
+  outage     has_no_recovery_to_report       idle
+  outage     find_removal_of_this_host       hand-over
+  quorum     needs_quorum_restore            run prepare restore rewrite start
+  return     is_returning_with_disk          run reattach client-restart
+  removal    is_host_to_be_removed           run remove
+  join       is_joining_as_new_host          run join
+  clients    is_client_pending               run client-swarm client-clear client-join clients
+  clients    find_next_unreplaced_client     hand-over
+  clients    find_quarantined_client         hand-over
+  databases  find_missing_server_for_status  hand-over
+  databases  needs_instances_re_added        run re-add
+  verify     true                            run verify
+  end        is_cluster_unreadable           inconclusive
+  end        find_pending_script_elsewhere   hand-over
+  end        find_pending_verification       hand-over
+  end        is_re_add_postponed             postponed
+  end        find_host_to_replace            hand-over
+  end        find_recovery_host              hand-over
+  end        has_database_filter             other-databases
+  end        has_unrestored_databases        unrestored
+  end        true                            finished'
 
-# Sets ACTION to the next step, and ROW to the row of SCRIPTS that the step concerns. This run has already dealt with
-# the rows before POSITION.
+# Chooses the next step from the TRANSITIONS table. Sets ACTION to that step, and ROW to the entry in SCRIPTS for the
+# script that the step concerns. This run has already run or skipped the scripts before index POSITION.
 decide() {
   local stage observation next_step roles
   ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
@@ -337,34 +338,36 @@ decide() {
       ACTION="${next_step}"
     fi
   done <<<"${TRANSITIONS}"
-  if is_guess; then ACTION='unread' ROW='' stage=''; fi
-  if [[ "${stage}" == 'end' && "${ACTION}" != 'inconclusive' ]]; then note_what_is_left; fi
-  if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then note_awaited_hosts; fi
+  if is_next_step_uncertain; then ACTION='unread' ROW='' stage=''; fi
+  if [[ "${stage}" == 'end' && "${ACTION}" != 'inconclusive' ]]; then record_remaining_work; fi
+  if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then record_unreplaced_hosts; fi
 }
 
-# Succeeds if ACTION waits for another host, or sends the operator there, although the recovery's record could not be
-# read from etcd. That record might say that the host is destroyed, so the advice would be a guess.
-is_guess() {
+# Succeeds if the chosen next step is only a guess. That is the case if the step waits for another host or sends the
+# operator there, but the operator's saved decisions could not be read from etcd. Those decisions might say that the
+# host is destroyed.
+is_next_step_uncertain() {
   local host
   read -r _ _ host _ <<<"${ROW}"
   [[ "${IS_RECORD_UNREAD}" == 'yes' ]] && is_one_of "${ACTION}" wait hand-over \
     && ! is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" && ! is_listed "${host:-none}" "${OLD_CLUSTER_HOSTS}"
 }
 
-# Succeeds if another server is still running the old etcd cluster, and sets ROW to the script that brings it into the
-# restored one. This has priority, because every write to the old cluster will be lost. If this host is itself in the
-# old cluster, the function fails, so that this host runs its own script first.
+# Succeeds if another server is still running the old etcd cluster, and sets ROW to the script that brings that server
+# into the restored cluster. This has priority, because every write to the old cluster will be lost. If this host is
+# itself in the old cluster, the function fails, so that this host runs its own script first.
 find_old_cluster_host() {
   local host="${OLD_CLUSTER_HOSTS%% *}" role='reattach'
   [[ -n "${host}" && -z "${REQUESTS}" ]] && ! is_listed "${HOST}" "${OLD_CLUSTER_HOSTS}" || return
   if is_removed "${host}"; then role='join'; fi
-  ROW=$(find_row "${host}" "${role}") || abort
+  ROW=$(find_script_row "${host}" "${role}")
   [[ -n "${ROW}" ]]
 }
 
-# Looks for the next script with one of these roles. If that script belongs to this host, sets ACTION to run it, or to
-# skip it if it is known to be done. A script that is due on another host is stored in ELSEWHERE instead, and the search
-# ends there if this host has to wait for that script.
+# Looks for the next script that has one of these roles, and for whose target host the `observation` function succeeds.
+# If the script belongs to this host, sets ACTION to `run`, or to `skip` if the script is known to be done. If the
+# script still has to run on another host, stores it in ELSEWHERE, and keeps searching unless this host has to wait for
+# it.
 select_script() {
   local observation="$1" roles="$2"
   local index row role host subject when
@@ -373,52 +376,56 @@ select_script() {
     row="${SCRIPTS[index]}"
     read -r _ role host subject when _ <<<"${row}"
     if [[ -n "${OPTIONS['--quorum-intact']:-}" && "${role}" != 'reattach' ]]; then when='if-needed'; fi
-    if ((index < POSITION)) && ! may_go_back "${role}" "${host}"; then continue; fi
+    if ((index < POSITION)) && ! may_revisit_earlier_script "${role}" "${host}"; then continue; fi
     if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]] && ! lacks_confirmation "${role}" "${subject}"; then
+    if [[ "${host}" == "${HOST}" ]] && ! lacks_removal_confirmation "${role}" "${subject}"; then
       if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
       ROW="${row}" POSITION=$((index + 1))
       return
-    elif ! is_due "${role}" "${subject}"; then
+    elif ! is_script_pending "${role}" "${subject}"; then
       continue
-    elif is_left_out "${row}" || [[ "${role} ${subject}" == "remove ${HOST}" ]]; then
+    elif is_reattach_skipped "${row}" || [[ "${role} ${subject}" == "remove ${HOST}" ]]; then
       ELSEWHERE="${row}" MUST_HAND_OVER='yes'
     else
       ELSEWHERE="${ELSEWHERE:-${row}}"
-      if must_wait_for "${role}" "${host}"; then MUST_HAND_OVER='yes'; fi
+      if must_wait_for_other_host "${role}" "${host}"; then MUST_HAND_OVER='yes'; fi
     fi
   done
 }
 
-# Succeeds if the state of the cluster, which every host can observe, shows that a script still has work to do. This is
-# how scripts on other hosts are judged. A script on this host gets a dry run instead.
-is_due() {
+# Succeeds if the state of the cluster shows that a script still has work to do. Every host can observe that state, so
+# this function is used for scripts on other hosts. A script on this host gets a dry run instead.
+is_script_pending() {
   local role="$1" host="${2:-}"
   case "${role}" in
-    prepare | restore | rewrite | start) true ;; # see needs_quorum
-    remove) ! is_removed "${host}" && { is_destroyed "${host}" || is_replaced_here "${host}" || ! is_back "${host}"; } ;;
-    client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back "${host}" ;; # it is down until it is started, in any case
-    client-clear) ! is_back "${host}" && ! is_listed "${host}" "${CLEARED_CLIENTS}" ;;
+    prepare | restore | rewrite | start) true ;; # see needs_quorum_restore
+    remove)
+      ! is_removed "${host}" \
+        && { is_destroyed "${host}" || is_replacement_machine "${host}" || ! is_back_in_cluster "${host}"; }
+      ;;
+    client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back_in_cluster "${host}" ;; # clients are down until started
+    client-clear) ! is_back_in_cluster "${host}" && ! is_listed "${host}" "${CLEARED_CLIENTS}" ;;
     re-add) [[ "${LACKS_INSTANCES}" == 'yes' ]] ;;
     clients) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
     verify) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" || "${INCIDENT}" == *' repair:'* ]] ;;
-    *) ! is_back "${host}" ;;
+    *) ! is_back_in_cluster "${host}" ;;
   esac
 }
 
-# Succeeds if a script on another host must be considered although this run is already past its row. Hosts return in any
-# order, so a host whose script comes earlier in the plan may still be missing.
-may_go_back() {
+# Succeeds if a script on another host must be considered although this run has already passed it in the list of
+# scripts. Hosts return in any order, so a host whose script comes earlier in the list may still be missing.
+may_revisit_earlier_script() {
   local role="$1" host="$2"
   if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
   is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}"
 }
 
-# Succeeds if this host must wait for a script that is due on another host, instead of going on to its own later
-# scripts. It always waits while the API is down, and once this run has applied a script. Otherwise, other hosts may go
-# ahead as soon as quorum is back. The recovery host goes ahead only if an option requests specific work, or if it runs
-# with --yes and the other host is not one that is expected to return with its disk.
-must_wait_for() {
+# Succeeds if this host must wait for a script that has to run on another host, instead of going on to its own later
+# scripts.
+# Every host waits while the API is down, and once this run has applied a script. Otherwise, a host other than the
+# recovery host may go ahead as soon as quorum is back. The recovery host goes ahead in only two cases: an option
+# requests specific work, or it runs with --yes and the other host is not expected to return with its disk.
+must_wait_for_other_host() {
   local role="$1" host="$2"
   if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
   if is_restore_phase "${role}"; then
@@ -429,21 +436,24 @@ must_wait_for() {
   fi
 }
 
-# Succeeds if an unattended run must not start this removal, because no option confirms it. Every host that the operator
-# has given up needs that confirmation, because the first removal drops the database nodes of all of them.
-lacks_confirmation() {
+# Succeeds if a run with --yes must not start this removal script, because no option confirms the removal. Every host
+# that the operator has declared permanently lost needs that confirmation, because the first removal script drops the
+# database nodes of all such hosts.
+lacks_removal_confirmation() {
   local role="$1" host="$2"
   [[ "${role}" == 'remove' ]] && is_unattended || return
   has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_destroyed "${host}" && ! is_removal_confirmed "${host}"; }
 }
 
-# Succeeds if the operator has given up a host, but neither an option nor the inventory asks for its removal. The hosts
-# in the argument are ignored.
+# Succeeds if the operator has declared some host permanently lost, but neither an option of this run nor the inventory
+# asks for its removal. The hosts in the argument are ignored.
 has_unconfirmed_removal() {
   local excepted="${1:-}"
   local host
-  for host in "${!FATE_OF[@]}"; do
-    if is_away "${host}" && ! is_removal_confirmed "${host}" && ! is_listed "${host}" "${excepted}"; then return 0; fi
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
+    if is_host_still_missing "${host}" && ! is_removal_confirmed "${host}" && ! is_listed "${host}" "${excepted}"; then
+      return 0
+    fi
   done
   return 1
 }
@@ -457,63 +467,67 @@ is_unattended() { [[ -n "${OPTIONS[--yes]:-}" ]] && ! is_status_only; }
 # Succeeds if there is nothing to do but wait: the cluster has quorum, and the servers that are down are expected to
 # return as voting members. Fails if an option requests work, because that work may not need those servers.
 is_waiting_for_voters() {
-  [[ -z "${REQUESTS}${FATE_OF[*]}${OPTIONS[--reattach]:-}" ]] \
+  [[ -z "${REQUESTS}${LOST_HOST_ACTION_OF[*]}${OPTIONS[--reattach]:-}" ]] \
     && [[ -n "${ABSENT_VOTERS}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
 }
 
-# Succeeds if this host's credentials are damaged, and sets ROW to the script that removes this host. Such a host can
-# only join as a new one, so its old entry has to be removed first.
+# Succeeds if this host's credentials are damaged, and sets ROW to the script that removes this host from the cluster.
+# Such a host can only join as a new host, so its old registration has to be removed first.
 find_removal_of_this_host() {
   [[ -n "${CREDENTIAL_DAMAGE}" && "${HOST}" != "${RECOVERY_HOST}" ]] && ! is_removed "${HOST}" || return
-  ROW=$(find_row "${HOST}" remove) || abort
+  ROW=$(find_script_row "${HOST}" remove)
 }
 
 # Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery by this plan.
-is_idle() { is_unannounced && ! lacks_voter; }
+is_healthy_without_recovery() { is_etcd_without_recovery && ! lacks_voter; }
 
-is_unannounced() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
+is_etcd_without_recovery() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
 
-has_nothing_to_report() { is_status_only && is_idle && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]; }
+has_no_recovery_to_report() {
+  is_status_only && is_healthy_without_recovery && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]
+}
 
 lacks_voter() {
   local host
   for host in "${SERVERS[@]}"; do
-    if is_registered "${host}" && ! is_back "${host}"; then return 0; fi
+    if is_registered "${host}" && ! is_back_in_cluster "${host}"; then return 0; fi
   done
   return 1
 }
 
-# Succeeds if the row reattaches a server that is still down, and --promote has told this run not to wait for it.
-is_left_out() {
+# Succeeds if the given entry of SCRIPTS reattaches a server that is still down, and --promote has told this run not to
+# wait for that server.
+is_reattach_skipped() {
   local row="$1"
   local role host
   read -r _ role host _ <<<"${row}"
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# Succeeds if phases 1 to 4 may still have to run. The recovery host always checks its own scripts. Another host takes
-# the phases as done if the API is up, unless it can read etcd and finds that no recovery has been announced there.
-needs_quorum() {
+# Succeeds if phases 1 to 4, which restore quorum, may still have to run. The recovery host always checks its own
+# scripts. Any other host assumes that the phases are done if the API is up, unless it can read etcd and finds no record
+# of a recovery there.
+needs_quorum_restore() {
   if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_unannounced
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_etcd_without_recovery
 }
 
-# Succeeds if a host is expected to rejoin with its old disk. The plan marks the scripts that it expects to run as
-# `always`, but the operator's decisions and the state of the restored cluster override the plan.
-is_returning() {
+# Succeeds if a host is expected to rejoin with its old disk. `when` is `always` if the compiled plan expects the host's
+# script to run. The operator's decisions and the state of the restored cluster override that expectation.
+is_returning_with_disk() {
   local host="$1" when="$2"
-  if is_destroyed "${host}" || is_removed "${host}" || is_replaced_here "${host}"; then return 1; fi
+  if is_destroyed "${host}" || is_removed "${host}" || is_replacement_machine "${host}"; then return 1; fi
   if is_still_joining "${host}"; then return 1; fi
   [[ "${host}" == "${HOST}" || "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
-is_given_up() {
+is_host_to_be_removed() {
   local host="$1" when="$2"
-  [[ "${when}" == 'always' ]] || is_destroyed "${host}" || is_replaced_here "${host}" \
+  [[ "${when}" == 'always' ]] || is_destroyed "${host}" || is_replacement_machine "${host}" \
     || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
-is_joining() {
+is_joining_as_new_host() {
   local host="$1" when="$2"
   if is_destroyed "${host}"; then return 1; fi
   if [[ "${when}" == 'always' && "${host}" != "${HOST}" ]] && is_retired "${host}"; then return 1; fi
@@ -526,31 +540,32 @@ is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]
 is_client_pending() {
   local host="$1" when="$2" role="$3"
   case "${role}" in
-    client-swarm) is_returning "${host}" "${when}" ;;
-    client-clear | client-join) is_joining "${host}" "${when}" ;;
+    client-swarm) is_returning_with_disk "${host}" "${when}" ;;
+    client-clear | client-join) is_joining_as_new_host "${host}" "${when}" ;;
     *) return 0 ;;
   esac
 }
 
-# Succeeds if another client host is waiting to be replaced after this run has joined one. Client hosts are joined from
-# the recovery host, so the operator has to be sent from here to each of them in turn.
-find_next_client() {
+# Succeeds if this run has joined a client host, and another client host is still waiting to be replaced. Client hosts
+# are joined from the recovery host, so the recovery host has to send the operator to each of them in turn.
+find_next_unreplaced_client() {
   local role
-  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_replacement || return
+  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_host_to_replace || return
   read -r _ role _ <<<"${ROW}"
   is_one_of "${role}" client-clear client-join
 }
 
-# Succeeds if a client host has a quarantined instance, and sets ROW to that host's promote script, because the
-# instance's WAL can only be checked there. An instance that has to stay quarantined must not block verification
-# forever. So a server sends the operator there only after this run has changed something, and a client host does so
-# only once its own instances have rejoined.
-find_waiting_client() {
+# Succeeds if a client host has a quarantined Postgres instance, and sets ROW to that host's promote script, because the
+# instance's WAL can only be checked there.
+# An instance that has to stay quarantined must not block verification forever. So a server sends the operator to that
+# host only after this run has changed something. A client host sends the operator there only once its own instances
+# have rejoined.
+find_quarantined_client() {
   local host
-  if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_other_host; then return 1; fi
+  if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_pending_script_elsewhere; then return 1; fi
   if [[ -z "${LAST_APPLIED}" ]] && is_server "${HOST}"; then return 1; fi
   for host in ${WAITING_CLIENTS}; do
-    if is_one_of "${host}" "${HOSTS[@]}" && is_back "${host}"; then
+    if is_one_of "${host}" "${HOSTS[@]}" && is_back_in_cluster "${host}"; then
       ROW="if-needed/promote-on-${host}.sh promote ${host} ${host}"
       return 0
     fi
@@ -561,74 +576,74 @@ find_waiting_client() {
 # Succeeds if the hosts have passed verification and a server still has to be replaced. That server should join without
 # waiting for the databases: a broken database may take hours to repair, and etcd must not stay short of voting members
 # for that long.
-find_overdue_server() {
+find_unreplaced_server() {
   local role
-  [[ "${INCIDENT}" != open* ]] && find_replacement || return
+  [[ "${INCIDENT}" != open* ]] && find_host_to_replace || return
   read -r _ role _ <<<"${ROW}"
   [[ "${role}" == 'join' ]]
 }
 
 # Makes --status point to a server that still has to be replaced, if the last verification passed the hosts but not the
 # databases. A real run first tries the databases again, and points to that server only if they still fail.
-find_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_overdue_server; }
+find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
 
-needs_instances() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
+needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
 
-find_other_host() {
+find_pending_script_elsewhere() {
   local role
   read -r _ role _ <<<"${ELSEWHERE}"
   ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
-# Sends the operator to the recovery host if the recovery has not been verified yet. After a removal, the remaining
-# cluster is verified before the operator is asked for a replacement machine.
-find_first_verification() { [[ "${INCIDENT}" == open* ]] && find_recovery_host; }
+# Succeeds if the recovery has not been verified yet, so that the operator is sent to the recovery host. After a host
+# has been removed, the remaining cluster is verified before the operator is asked for a replacement machine.
+find_pending_verification() { [[ "${INCIDENT}" == open* ]] && find_recovery_host; }
 
-is_addition_postponed() { [[ -n "${POSTPONED}" ]]; }
+is_re_add_postponed() { [[ -n "${POSTPONED}" ]]; }
 
-find_replacement() {
+find_host_to_replace() {
   local hosts host role='client-clear'
-  hosts=$(list_awaited_hosts) || abort
+  hosts=$(list_unreplaced_hosts) || abort
   host="${hosts%%$'\n'*}"
   if [[ -z "${host}" ]]; then return 1; fi
   if is_listed "${host}" "${CLEARED_CLIENTS}"; then role='client-join'; fi
-  ROW=$(find_row "${host}" join "${role}") || abort
+  ROW=$(find_script_row "${host}" join "${role}") || abort
 }
 
 find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
 
-has_other_databases() { [[ -n "${OPTIONS[--database]:-}" ]]; }
+has_database_filter() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
 has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
 
-note_what_is_left() {
+record_remaining_work() {
   local database
   if [[ -z "${ELSEWHERE}" ]]; then
     for database in ${UNRESTORED}; do LEFT+=("database ${database} has not been restored"); done
   fi
-  note_awaited_hosts
+  record_unreplaced_hosts
 }
 
-note_awaited_hosts() {
+record_unreplaced_hosts() {
   local hosts host
-  hosts=$(list_awaited_hosts)
+  hosts=$(list_unreplaced_hosts)
   for host in ${hosts}; do LEFT+=("${host} has not been replaced"); done
 }
 
 # Prints the removed hosts that a machine is expected to replace.
-list_awaited_hosts() {
+list_unreplaced_hosts() {
   local host row
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
-    row=$(find_row "${host}" join client-clear) || return # there is none if the inventory says that the host is retired
+    row=$(find_script_row "${host}" join client-clear) || return # a host retired in the inventory has no script
     if [[ -n "${row}" ]]; then echo "${host}"; fi
   done
 }
 
-# Prints the row of SCRIPTS that has one of these roles and this host as its target, or nothing.
-find_row() {
+# Prints the entry in SCRIPTS for the script that has one of these roles and acts on the given host, or nothing.
+find_script_row() {
   local host="$1" roles=("${@:2}")
   local row role subject
   for row in "${SCRIPTS[@]}"; do
@@ -648,7 +663,7 @@ is_server() { is_one_of "$1" "${SERVERS[@]}"; }
 
 # Succeeds if a host is back in the cluster: a server must be a voting member, and a client host must be reachable
 # according to the API.
-is_back() {
+is_back_in_cluster() {
   local host="$1"
   is_registered "${host}" || return
   if is_server "${host}"; then
@@ -658,17 +673,19 @@ is_back() {
   fi
 }
 
-is_up() { is_back "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }
+is_host_up() { is_back_in_cluster "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }
 
-# Succeeds if the operator has given up a host, that is, decided to replace or retire it. The decision lapses when the
-# host comes back, unless an option of this run requests the removal: the removal script then explains why it refuses.
+# Succeeds if the operator has declared a host permanently lost, by deciding to replace or retire it. The decision no
+# longer counts once the host comes back, unless an option of this run requests the removal. In that case the removal
+# script runs, and explains why it refuses.
 is_destroyed() {
   local host="$1"
-  [[ -n "${FATE_OF["${host}"]:-}" ]] && { is_away "${host}" || is_removal_requested "${host}"; }
+  [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]] \
+    && { is_host_still_missing "${host}" || is_removal_requested "${host}"; }
 }
 
 # Succeeds if a host has neither come back nor been removed.
-is_away() { [[ "$1" != "${HOST}" ]] && ! is_removed "$1" && ! is_up "$1"; }
+is_host_still_missing() { [[ "$1" != "${HOST}" ]] && ! is_removed "$1" && ! is_host_up "$1"; }
 
 is_removed() {
   local host="$1"
@@ -680,9 +697,9 @@ is_retired() {
   is_removed "${host}" && is_listed "${host}" "${RETIRED_HOSTS}"
 }
 
-# Succeeds if this machine is a replacement for a host that is still registered: it has that host's name, but not that
-# host's credentials.
-is_replaced_here() {
+# Succeeds if this machine is a replacement for a host that the cluster still lists: the machine has that host's name,
+# but not that host's credentials.
+is_replacement_machine() {
   local host="$1"
   [[ "${host}" == "${HOST}" && "${HAS_CREDENTIALS}" == 'no' ]] && is_registered "${HOST}"
 }
@@ -691,14 +708,14 @@ is_replaced_here() {
 
 act() {
   case "${ACTION}" in
-    run) run_row "${ROW}" ;;
+    run) run_script_row "${ROW}" ;;
     skip) FINISHED+=("${ROW%% *}") ;;
-    hand-over) hand_over "${ROW}" ;;
-    wait) finish_outage ;;
+    hand-over) continue_on_other_host "${ROW}" ;;
+    wait) finish_with_quorum_intact ;;
     idle) finish 78 stopped 'Quorum is intact, and no recovery is in progress.' ;;
     unread)
       if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "If this repeats, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
-      finish 75 stopped "Could not read from etcd what has been decided, so the next step is not known. Run recover.sh again."
+      finish 75 stopped "Could not read from etcd what has been decided about the lost hosts, so the next step is not known. Run recover.sh again."
       ;;
     inconclusive)
       finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
@@ -711,36 +728,38 @@ act() {
       finish 3 here 'Other databases may still lack instances. To continue, run recover.sh without --database.'
       ;;
     unrestored) finish 3 here 'The recovery is not finished. Follow the warnings above, then run recover.sh again.' ;;
-    finished) finish_with_verdict ;;
+    finished) finish_with_recovery_result ;;
     *) die 69 "unknown action ${ACTION}" 'copy the reviewed bundle again' ;;
   esac
 }
 
-run_row() {
+run_script_row() {
   local row="$1"
   local script role flags
   read -r script role _ _ _ flags <<<"${row}"
   if [[ "${role}" == 're-add' ]]; then
-    restore_redundancy "${script}" "${flags}"
+    run_re_add_script "${script}" "${flags}"
   else
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
   if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi # it may have been busy
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
-  # Run the promote script again if its result may now differ. Phase 4 and the reattach script run it themselves, but
-  # without the operator's decisions from this run. And the client hosts that have just started may have brought back an
-  # instance that a held node is waiting for.
+  # Run the promote script again if its result may now differ. Phase 4 and the reattach script start the promote script
+  # themselves, but without the operator's decisions from this run. And client hosts that have just started may have
+  # brought back an instance that a node without a primary is waiting for.
   if [[ "${role}" == 'clients' ]] || [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
-    || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${FATE_OF[*]}" ]]; then
+    || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${LOST_HOST_ACTION_OF[*]}" ]]; then
     run_pending_promotions
   fi
 }
 
-# Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin or has been dropped.
+# Runs the promote script if a database node is held (blocked from promoting an instance), or if an instance on this
+# host is waiting to rejoin or has been dropped.
 run_pending_promotions() {
   local work
-  # On a client host, this may be the only step that needs etcdctl, so no other script would report that it is missing.
+  # Warn if etcdctl is missing on a client host. This may be the only step there that needs etcdctl, so no other script
+  # would report it.
   if ! is_server "${HOST}" && ! type -P 'etcdctl' >/dev/null; then
     warn 'could not tell whether a database instance here is waiting to rejoin. Install etcdctl 3.6, and run recover.sh again'
   fi
@@ -751,11 +770,11 @@ run_pending_promotions() {
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
 }
 
-restore_redundancy() {
+run_re_add_script() {
   local script="$1" flags="$2"
   run_script "${script}" re-add "${flags}"
-  # A run of the re-add script that deletes databases stops there, so that the next dry run can show how they will be
-  # restored. Start that second run now.
+  # When the re-add script deletes databases, it stops after the deletion, so that its next dry run can show how those
+  # databases will be restored. Run the script a second time now.
   if [[ -z "${POSTPONED}" && -n "${OPTIONS['--delete-database']:-}${OPTIONS['--restore-database']:-}" ]]; then
     run_script "${script}" re-add "${flags}"
   fi
@@ -767,20 +786,20 @@ run_script() {
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
 
   if ! is_confirmed "${role}"; then
-    mark_summary
+    mark_summary_position
     if is_status_only && [[ -z "${OPTIONS[--verbose]:-}" ]]; then
-      check_quietly "${script}" "${role}" "${flags}" || status=$?
+      dry_run_script_quietly "${script}" "${role}" "${flags}" || status=$?
     else
       start_script "${script}" "${flags}" </dev/null || status=$?
     fi
-    if ((status == 0)) || is_tolerated "${role}" "${status}"; then return; fi
+    if ((status == 0)) || is_failure_tolerated "${role}" "${status}"; then return; fi
     if ((status != 3)); then
-      handle_failure "${status}" "${script}" "${role}" "${flags}"
+      handle_script_failure "${status}" "${script}" "${role}" "${flags}"
       return
     fi
-    ask_about_silence
-    if has_request --hold-promotions && [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then
-      run_script "${script}" "${role}" "${flags}" # that answer has other consequences
+    ask_about_unreachable_servers
+    if has_requested_flag --hold-promotions && [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then
+      run_script "${script}" "${role}" "${flags}" # the answer has changed the consequences
       return
     fi
     confirm_script "${script}" "${role}"
@@ -790,20 +809,20 @@ run_script() {
   if is_restore_phase "${role}" || [[ "${role}" == 'remove' ]]; then save_changed_decisions; fi
   # Compare the size of the log to tell whether the script changed anything: a script with nothing to do logs nothing.
   log_before=$(get_log_size)
-  mark_summary
+  mark_summary_position
   start_script "${script}" "${flags}" --apply || status=$?
   if ! is_one_of "${role}" prepare restore rewrite; then
     log_in
     observe_cluster
     if [[ -n "${OLD_CLUSTER_HOSTS}" ]]; then observe_old_cluster; fi
   fi
-  if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then
-    handle_failure "${status}" "${script}" "${role}" "${flags}"
+  if ((status != 0)) && ! is_failure_tolerated "${role}" "${status}"; then
+    handle_script_failure "${status}" "${script}" "${role}" "${flags}"
   fi
   log_after=$(get_log_size)
   if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
   LAST_APPLIED="${script}"
-  if ((status == 0)); then record_achievement "${script}"; fi
+  if ((status == 0)); then record_completed_step "${script}"; fi
 }
 
 # Starts a script, and passes on those of the operator's options that the script accepts.
@@ -817,22 +836,23 @@ start_script() {
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
 
-# Prints the options to pass on, one word per line. A database has to drop all of its lost hosts in one update, so
-# --also and --retire list every host that has been decided on, and not just those that this run was given.
+# Prints the options to pass to a script, one word per line. A database has to drop all of its lost hosts in one update.
+# So --also and --retire include the hosts from the operator's saved decisions, and not just those that this run was
+# given.
 list_passed_options() {
   local flag hosts
   for flag in "$@"; do
     hosts=''
     case "${flag}" in
-      --also) hosts=$(list_hosts_with_fate replace retire) || abort ;;
-      --retire) hosts=$(list_hosts_with_fate retire) || abort ;;
+      --also) hosts=$(list_hosts_by_decision replace retire) || abort ;;
+      --retire) hosts=$(list_hosts_by_decision retire) || abort ;;
       *) list_given_options "${flag}" ;;
     esac
     if [[ -n "${hosts}" ]]; then printf '%s\n' "${flag}" "${hosts}"; fi
   done
 }
 
-mark_summary() { SUMMARY_START=$(wc -l </dev/fd/8); }
+mark_summary_position() { SUMMARY_START=$(wc -l </dev/fd/8); }
 
 # Prints the entries of one kind, such as "Consequence", that the script that ran last has added to the summary file.
 read_summary() {
@@ -840,11 +860,11 @@ read_summary() {
   sed -n "$((SUMMARY_START + 1)),\$s/^${kind}: //p" /dev/fd/8
 }
 
-# Succeeds if a script's failure should not stop the recovery. That is the case if the promote script leaves a node
-# held, because a later step may bring back the instance that the node is waiting for.
-is_tolerated() {
+# Succeeds if a script's failure should not stop the recovery. That is the case if the promote script has to leave a
+# node without a primary, because a later step may bring back the instance that the node is waiting for.
+is_failure_tolerated() {
   local role="$1" status="$2"
-  if has_request --confirm; then return 1; fi
+  if has_requested_flag --confirm; then return 1; fi
   [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
 
@@ -854,19 +874,19 @@ get_log_size() {
 }
 
 # Handles a script that has failed: retries it once the operator has supplied a missing input, or ends the run with
-# advice. If the re-add script refuses, typically because it needs a pause in writes, the run continues instead, so that
-# the verify script runs and backups resume.
-handle_failure() {
+# advice. The exception is a refusal by the re-add script, which typically needs applications to pause their writes. The
+# run then continues, so that the verify script runs and backups resume.
+handle_script_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
   local unread
   if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
   if ((status == 137)); then report_error "${script} was killed, and could not finish" 'run recover.sh again'; fi
-  if has_request --from || has_request --identity || has_request --confirm; then
+  if has_requested_flag --from || has_requested_flag --identity || has_requested_flag --confirm; then
     ask_for_backup
     run_script "${script}" "${role}" "${flags}"
     return
   fi
-  if [[ "${role}:${status}" == 'prepare:78' && -z "${FINISHED_PHASES}" ]] && wait_for_own_start; then
+  if [[ "${role}:${status}" == 'prepare:78' && -z "${FINISHED_PHASES}" ]] && wait_for_local_control_plane; then
     resume_earlier_recovery
     if [[ -n "${FINISHED_PHASES}" ]]; then return; fi
   fi
@@ -875,31 +895,34 @@ handle_failure() {
     LEFT+=('the databases lack instances')
     return
   fi
-  if is_one_of "${role}" verify re-add && ((status == 1 || status == 75)); then hand_over_to_new_server "${status}"; fi
+  if is_one_of "${role}" verify re-add && ((status == 1 || status == 75)); then
+    refer_to_unreplaced_server "${status}"
+  fi
   if [[ -n "${REMEDY}" ]]; then finish "${status}" stopped "Next: ${REMEDY}" "${script}"; fi
-  if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
+  if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then refer_to_host_of_held_node; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
   unread=$(read_summary Unread)
-  if ((status == 1 || status == 75)) && [[ -z "${unread}" ]]; then offer_next_remedy "${role}"; fi
+  if ((status == 1 || status == 75)) && [[ -z "${unread}" ]]; then suggest_fix_for_repeated_failure "${role}"; fi
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
-# Sends the operator to a server that is still down, if the promote script has left a node held despite --promote. A
-# node with no reachable instance cannot be promoted until one of its hosts is back.
-hand_over_held_nodes() {
+# Sends the operator to a server that is still down, if the promote script has left a node without a primary despite
+# --promote. A node with no reachable instance cannot get a primary until one of its hosts is back.
+refer_to_host_of_held_node() {
   ACTION='skip'
   while [[ "${ACTION}" == 'skip' ]]; do decide; done
-  if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
+  if [[ "${ACTION}" == 'hand-over' ]] && is_reattach_skipped "${ROW}"; then continue_on_other_host "${ROW}" 75; fi
 }
 
-# After the work on the databases has failed, sends the operator to a server that still has to be replaced, if any.
-hand_over_to_new_server() {
+# Sends the operator to a server that still has to be replaced, if there is one. Called after updating or verifying the
+# databases has failed, so that etcd does not stay short of voting members.
+refer_to_unreplaced_server() {
   local status="$1"
-  if ! find_overdue_server; then return 0; fi
+  if ! find_unreplaced_server; then return 0; fi
   LEFT+=('the databases need attention, as described above')
-  note_awaited_hosts
+  record_unreplaced_hosts
   info 'The remaining servers should join without waiting for the databases, because etcd is short of voting members'
-  hand_over "${ROW}" "${status}"
+  continue_on_other_host "${ROW}" "${status}"
 }
 
 # Checks whether phase 1 refused because the restored cluster has just regained quorum, for example after one of its
@@ -908,9 +931,9 @@ resume_earlier_recovery() {
   observe_cluster
   observe_this_host
   if ! is_listed prepare "${FINISHED_PHASES}"; then return 0; fi
-  info 'The restored cluster has quorum again, so its recovery goes on'
-  recall_decisions
-  edit_decisions
+  info 'The restored cluster has quorum again, so the earlier recovery continues'
+  load_saved_host_decisions
+  update_lost_host_decisions
 }
 
 # ---- confirm: these functions show what a script would do, and ask whether to apply it.
@@ -927,16 +950,16 @@ is_confirmed() {
 # the operator declines.
 confirm_script() {
   local script="$1" role="$2"
-  if is_status_only; then finish_here "${script}"; fi
+  if is_status_only; then finish_with_local_next_step "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  if [[ "${role}" == 'prepare' ]]; then list_restore_phases; fi
-  # Ask about a removal or a promotion only if it has new consequences. Each host has its own removal script, but the
-  # first prompt has named all of the hosts. The promote script reports no consequence if it only cleans up after a
-  # promotion on another host.
+  if [[ "${role}" == 'prepare' ]]; then list_changes_of_phases_2_to_4; fi
+  # Ask about a removal or a promotion only if it has consequences that the operator has not confirmed yet. Each lost
+  # host has its own removal script, but the prompt of the first script has already named all lost hosts. The promote
+  # script reports no consequence if it only cleans up after a promotion on another host.
   if ! is_one_of "${role}" remove promote || has_new_consequences "${role}"; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_consequences false
-    if ! is_harmless "${role}"; then ask_to_apply "${script}" "${role}"; fi
+    if ! is_safe_without_prompt "${role}"; then ask_to_apply "${script}" "${role}"; fi
   fi
   read_summary Consequence | sed 's/^/Confirmed: /' >&8
   add_to_summary "Confirmed script: ${script##*/}"
@@ -944,7 +967,7 @@ confirm_script() {
 
 # Succeeds if the script interrupts no client and loses no data. Such a script is applied without a prompt, because
 # needless prompts teach the operator to confirm without reading.
-is_harmless() {
+is_safe_without_prompt() {
   local role="$1"
   local irreversible subjects
   irreversible=$(read_summary Irreversible) || abort
@@ -981,7 +1004,7 @@ ask_to_apply() {
   local script="$1" role="$2"
   local hosts question typed
   hosts=$(read_summary 'Hosts to remove')
-  question=$(get_question "${role}" "${hosts}")
+  question=$(get_confirmation_question "${role}" "${hosts}")
   echo 'Type show to see every node and command, or no to stop here. Stopping is safe.' >&3
   while read -rt 3600 -p "${question}? Type ${hosts:-yes}: " typed; do
     if has_same_items "${typed}" "${hosts:-yes}"; then
@@ -989,7 +1012,7 @@ ask_to_apply() {
     elif [[ "${typed}" == 'show' ]]; then
       read_summary Detail >&3
       show_consequences true
-    elif is_refusal "${typed}"; then
+    elif is_answer_no "${typed}"; then
       break
     elif [[ -n "${hosts}" ]]; then
       echo 'To confirm, type the name of every host. Otherwise type show or no.' >&3
@@ -1000,11 +1023,14 @@ ask_to_apply() {
   finish 3 here "${script} was not applied. To continue, or to answer differently, run recover.sh again."
 }
 
-get_question() {
+get_confirmation_question() {
   local role="$1" hosts="$2"
   case "${role}" in
     prepare | restore | rewrite | start) echo "Restore quorum on ${HOST}" ;;
-    remove) if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/ and }"; else echo 'Go on with the removal'; fi ;;
+    remove)
+      if [[ "${hosts}" == *,* ]]; then hosts="${hosts%,*} and ${hosts##*,}"; fi
+      if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/, }"; else echo 'Continue the removal'; fi
+      ;;
     promote) echo 'Bring these database instances back' ;;
     re-add) echo 'Update the databases' ;;
     verify) echo 'Verify the cluster' ;;
@@ -1016,59 +1042,62 @@ get_question() {
 
 # Adds the changes of phases 2 to 4 to the details that the operator sees after typing `show`. These phases cannot be
 # dry-run until phase 1 has written its preflight record, so the changes are read from the scripts' headers.
-list_restore_phases() {
+list_changes_of_phases_2_to_4() {
   local row script role
-  # shellcheck disable=SC2034  # read by show_changes
+  # shellcheck disable=SC2034  # read by show_planned_changes
   local RUN_DIR="plan-recovery/${PLAN}-<n>" RECOVERY_ID="${PLAN}-<n>.<random>" title
-  print_detail 'Phases 2 to 4 follow without a pause:'
+  print_dry_run_detail 'Phases 2 to 4 follow without a pause:'
   for row in "${SCRIPTS[@]}"; do
     read -r script role _ <<<"${row}"
     if ! is_one_of "${role}" restore rewrite start; then continue; fi
     if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
     title=$(sed -n '2s/^# //p' -- "${script}")
-    print_detail "  ${title}"
-    show_changes "${script}"
+    print_dry_run_detail "  ${title}"
+    show_planned_changes "${script}"
   done
-  print_detail "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
+  print_dry_run_detail "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
 }
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
-# Sets FINISHED_PHASES to the roles of the scripts that need no dry run, because the cluster that they restored is up.
-# Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
+# Sets FINISHED_PHASES to the roles of the scripts that are known to be done, and so need no dry run, because the
+# cluster that they restored is up.
+# Sets --quorum-intact if a host is being replaced in a cluster that has kept its quorum.
 # Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
   FINISHED_PHASES='' NEEDS_REVIVAL='no'
   observe_unfinished_join
   if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
-  RUN_DIR=$(locate_run select_latest_run)
+  RUN_DIR=$(locate_recovery_directory select_latest_recovery_dir)
   if may_have_kept_quorum && is_cluster_up; then
     OPTIONS['--quorum-intact']='yes'
     return
   fi
-  RUN_DIR=$(locate_run select_current_run)
-  if is_in_state started finished && is_cluster_up; then
+  RUN_DIR=$(locate_recovery_directory select_current_recovery_dir)
+  if is_recovery_in_state started finished && is_cluster_up; then
     FINISHED_PHASES='prepare restore rewrite'
-    if needs_revival; then NEEDS_REVIVAL='yes'; fi
-    if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
+    if needs_swarm_force_new_cluster; then NEEDS_REVIVAL='yes'; fi
+    if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_phase_4; then FINISHED_PHASES+=' start'; fi
     if has_any_file "${RUN_DIR}"/*-start-clients-on-*.done; then FINISHED_PHASES+=' clients'; fi
   fi
 }
 
 # Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. The cluster
-# then looks the same as after a server has returned with its disk, so only that script's marker can tell them apart.
+# then looks the same as after a server has returned with its old disk. Only a marker file that the join script writes
+# distinguishes the two cases.
 observe_unfinished_join() {
   local RUN_DIR
   IS_JOIN_UNFINISHED='no'
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_listed "${HOST}" "${JOINED_HOSTS}"; then return; fi
-  RUN_DIR=$(locate_run select_latest_run)
-  if has_marker joining && is_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then
+  RUN_DIR=$(locate_recovery_directory select_latest_recovery_dir)
+  if has_marker_file joining && is_recovery_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then
     IS_JOIN_UNFINISHED='yes'
   fi
 }
 
-# Prints the absolute path of the recovery directory that the given select_* function chooses.
-locate_run() (
+# Prints the absolute path of a recovery's state directory on this host. The argument is the select_* function that
+# chooses the recovery.
+locate_recovery_directory() (
   local select="$1"
   if [[ ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then echo /nonexistent && return; fi
   cd -- "${DATA_DIR_OF["${HOST}"]}" || return
@@ -1078,8 +1107,9 @@ locate_run() (
 
 may_have_kept_quorum() {
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
-  if is_in_state quorum-intact; then return 0; fi
-  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
+  if is_recovery_in_state quorum-intact; then return 0; fi
+  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}" ]] \
+    && { is_recovery_in_state none || is_recovery_abandoned; }
 }
 
 # Loads this host's etcd credentials, if it has any. This is repeated after a script has run, because the script may
@@ -1089,11 +1119,11 @@ log_in() {
   load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
 }
 
-# Sets all that `decide` knows about the cluster:
-#   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
+# Reads the state of the cluster into these variables, from which `decide` chooses the next step:
+#   REGISTERED_HOSTS   the hosts that the API lists; empty if the cluster does not answer
 #   DOWN_HOSTS         the registered hosts whose state in the API is unreachable or unknown
 #   JOINED_HOSTS       the servers that are voting members
-#   ABSENT_VOTERS      the voting members that are down and only need to be started; set only for a person to read
+#   ABSENT_VOTERS      the voting members that are down and only need to be started; used only in interactive runs
 #   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
 #   WAITING_CLIENTS    the client hosts with a quarantined instance
 #   RETIRED_HOSTS      the hosts that no machine will replace
@@ -1104,8 +1134,8 @@ log_in() {
 #   HELD_SCOPES        the database nodes whose promotion is blocked by a hold
 #   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
 #   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery by this plan
-#   INCIDENT           that recovery's record: see get_incident
-#   RECORDS            see read_records; empty on a host that cannot log in
+#   INCIDENT           how far that recovery has come, as saved in etcd: see get_recovery_status_from_etcd
+#   RECORDS            the recovery's keys in etcd (see read_etcd_database_state); empty on a host that cannot log in
 #   IS_RECORD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
   local summary recovery_id incident
@@ -1116,24 +1146,27 @@ observe_cluster() {
   if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_api_down; then return 0; fi
   IS_API_DOWN='no'
-  read_host_entries || { is_peer_failure || abort && return 0; }
+  read_host_entries || { is_http_or_network_error || abort && return 0; }
   DOWN_HOSTS=$(awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}")
   JOINED_HOSTS=$(list_joined_hosts)
-  CLEARED_CLIENTS=$(list_cleared_clients)
+  CLEARED_CLIENTS=$(list_clients_ready_to_join)
   if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
   if [[ -n "${ETCDCTL_USER}" && -z "${CREDENTIAL_DAMAGE}" ]] && is_registered "${HOST}"; then
-    RECORDS=$(read_records 2>/dev/null 3>&2) || { has_status 75 || abort && IS_RECORD_UNREAD='yes'; }
+    RECORDS=$(read_etcd_database_state 2>/dev/null 3>&2) || { has_exit_status 75 || abort && IS_RECORD_UNREAD='yes'; }
   fi
   if [[ -n "${RECORDS}" ]]; then
-    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" <<<"${RECORDS}")
-    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident <<<"${summary}"
-    if is_own_recovery "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
+    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
+      <<<"${RECORDS}")
+    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident \
+      <<<"${summary}"
+    if is_recovery_of_this_bundle "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
   fi
-  if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_have_unrecorded_work; then LACKS_INSTANCES='maybe'; fi
+  if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_need_instances_re_added; then LACKS_INSTANCES='maybe'; fi
 }
 
-# Succeeds if the recovery host's API is down. Without quorum, a request to the API hangs instead of failing. So this
-# asks etcd whether it has a leader, which it answers at once: every delay keeps the databases read-only for longer.
+# Succeeds if the recovery host's API is down. Without quorum, a request to the API hangs instead of failing, and every
+# delay keeps the databases read-only for longer. So this function asks etcd whether it has a leader, which etcd answers
+# at once.
 is_api_down() {
   local state
   if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
@@ -1156,16 +1189,16 @@ observe_old_cluster() {
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${JOINED_HOSTS}"; then outsiders+=" ${host}"; fi
   done
-  OLD_CLUSTER_HOSTS=$(ask_each "${outsiders}" name_if_outside_with_leader | paste -sd ' ')
+  OLD_CLUSTER_HOSTS=$(query_each_in_parallel "${outsiders}" name_if_running_old_cluster | paste -sd ' ')
 }
 
-name_if_outside_with_leader() {
+name_if_running_old_cluster() {
   local host="$1"
   local has_leader voters
   if ! is_listening "${CLIENT_URL_OF["${host}"]}" 0.3; then return 0; fi
   has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}") || return
   if [[ "${has_leader}" != 'yes' ]]; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # it may have joined just now
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
   if ! is_listed "${host}" "${voters}"; then echo "${host}"; fi
 }
 
@@ -1179,11 +1212,11 @@ list_joined_hosts() {
   done
 }
 
-list_cleared_clients() {
+list_clients_ready_to_join() {
   local host
   for host in "${HOSTS[@]}"; do
     if is_server "${host}" || is_registered "${host}"; then continue; fi
-    if has_new_node "${host}"; then echo "${host}" && continue; fi
+    if has_replacement_swarm_node "${host}"; then echo "${host}" && continue; fi
     probe_api "${API_URL_OF["${host}"]}" 1 | sed -n "s/^uninitialized\$/${host}/p"
   done
 }
@@ -1201,105 +1234,110 @@ list_absent_voters() {
   echo "${absent}"
 }
 
-# Succeeds if the re-add script may have work that the records in etcd do not show: for example, instances that the
-# recovery host itself has lost, or work that an option requests.
-may_have_unrecorded_work() {
+# Succeeds if the re-add script, which gives replaced hosts their database instances back, may have work that the
+# records in etcd do not show. Examples are instances that the recovery host itself has lost, and work that an option
+# requests.
+may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
-    || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
+    || has_any_address_changed \
+    || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
 }
 
 get_promotion_work() (
   cd -- "${DATA_DIR_OF["${HOST}"]}" || return
-  list_promotion_work "${RECORDS}"
-  list_clearing_work "${RECORDS}"
+  list_pending_promotions "${RECORDS}"
+  list_pending_instance_cleanup "${RECORDS}"
 )
 
-# Succeeds if the recovery that this host led last is being rolled back, or has been.
+# Succeeds if this host was the recovery host of its latest recovery, and that recovery is being rolled back or has
+# been.
 is_rolled_back() {
   local directory leader state
-  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
   leader=$(get_host_of_recovery "${directory##*/}") || abort
   state=$(get_recovery_state "${directory}") || abort
   [[ "${leader}" == "${HOST}" ]] && is_one_of "${state}" rolling-back rolled-back
 }
 
-# ---- decisions: these functions keep FATE_OF, the map of the hosts that the operator has given up.
+# ---- decisions: these functions maintain LOST_HOST_ACTION_OF, which maps each lost host to `replace` or `retire`.
 
-# Loads the saved decisions to replace or retire hosts. Discards the decisions about hosts that have since come back or
-# been removed.
-recall_decisions() {
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_run select_current_run); fi
-  load_decisions "${INCIDENT}"
-  end_outdated_decisions
+# Loads the operator's saved decisions to replace or retire lost hosts. Discards the decisions about hosts that have
+# since come back or been removed.
+load_saved_host_decisions() {
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_recovery_directory select_current_recovery_dir); fi
+  load_lost_host_decisions "${INCIDENT}"
+  drop_outdated_host_decisions
 }
 
-end_outdated_decisions() {
+drop_outdated_host_decisions() {
   local host
-  for host in "${!FATE_OF[@]}"; do
-    if ! is_away "${host}"; then unset 'FATE_OF[${host}]'; fi
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
+    if ! is_host_still_missing "${host}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
   done
 }
 
-# Prints the saved decisions that still apply, ignoring any that this run has changed but not saved.
-get_saved_decisions() (
-  load_decisions "${INCIDENT}"
-  end_outdated_decisions || return
-  format_decisions
+# Prints the saved decisions to replace or retire hosts, as far as they still apply. Ignores this run's unsaved changes.
+get_saved_host_decisions() (
+  load_lost_host_decisions "${INCIDENT}"
+  drop_outdated_host_decisions || return
+  format_lost_host_decisions
 )
 
-# Prints the decisions that still apply, including this run's unsaved changes.
-get_current_decisions() (
-  end_outdated_decisions || return
-  format_decisions
+# Prints the decisions to replace or retire hosts that still apply, including this run's unsaved changes.
+get_current_host_decisions() (
+  drop_outdated_host_decisions || return
+  format_lost_host_decisions
 )
 
-# Updates the decisions from the options, including those that were set by the operator's answers. An option changes
-# only the decisions about the hosts that it names.
-edit_decisions() {
+# Applies --replace, --retire, --return and --reattach to the decisions about lost hosts. The options may also have been
+# set by the operator's answers to prompts. An option changes only the decisions about the hosts that it names.
+update_lost_host_decisions() {
   local host
   for host in "${HOSTS[@]}"; do
-    if is_listed "${host}" "${OPTIONS[--replace]:-}"; then FATE_OF["${host}"]='replace'; fi
-    if is_listed "${host}" "${OPTIONS[--return]:-},${OPTIONS[--reattach]:-}"; then unset 'FATE_OF[${host}]'; fi
+    if is_listed "${host}" "${OPTIONS[--replace]:-}"; then LOST_HOST_ACTION_OF["${host}"]='replace'; fi
+    if is_listed "${host}" "${OPTIONS[--return]:-},${OPTIONS[--reattach]:-}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
     if is_listed "${host}" "${OPTIONS[--return]:-}" && is_removed "${host}"; then
       warn "--return has no effect on ${host}, because it has already been removed. It can only join as a new host"
     fi
   done
-  add_decisions_from_options
+  add_lost_hosts_from_options
 }
 
 # Prints the hosts for which the operator has made one of these decisions (replace or retire), separated by commas.
-list_hosts_with_fate() {
+list_hosts_by_decision() {
   local host
-  for host in "${!FATE_OF[@]}"; do
-    if is_one_of "${FATE_OF["${host}"]}" "$@"; then echo "${host}"; fi
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
+    if is_one_of "${LOST_HOST_ACTION_OF["${host}"]}" "$@"; then echo "${host}"; fi
   done | sort | paste -sd ,
 }
 
-# Prints the options that confirm the removal of every host that the operator has given up and that is still registered.
+# Prints the --retire and --replace options that confirm the removal of every host that the operator has declared
+# permanently lost, and that the cluster still lists.
 get_removal_options() (
   local host fate hosts
-  for host in "${!FATE_OF[@]}"; do
-    if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'FATE_OF[${host}]'; fi
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
+    if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
   done
   for fate in retire replace; do
-    hosts=$(list_hosts_with_fate "${fate}")
+    hosts=$(list_hosts_by_decision "${fate}")
     if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
   done
 )
 
-# Asks the operator to confirm a changed decision about a lost host, and saves it. This is skipped before phases 1 to 4
-# and before a removal: their own prompts name the hosts that are given up, and run_script then saves the decisions.
+# Asks the operator to confirm a changed decision to replace, retire or wait for a lost host, and saves the decision.
+# This is skipped before phases 1 to 4 and before a removal. The prompts of those scripts name the lost hosts anyway,
+# and run_script then saves the decisions.
 confirm_changed_decisions() {
   local role saved host
   read -r _ role _ <<<"${ROW}"
   if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]] || ! has_unsaved_decisions; then return; fi
-  saved=$(get_saved_decisions)
-  mark_summary
+  saved=$(get_saved_host_decisions)
+  mark_summary_position
   for host in "${HOSTS[@]}"; do
-    if ! is_away "${host}"; then
+    if ! is_host_still_missing "${host}"; then
       continue
-    elif [[ -n "${FATE_OF["${host}"]:-}" ]]; then
+    elif [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then
       add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
     elif is_listed "${host}" "${saved//=/ }"; then
       add_to_summary "Consequence: ${host} is expected to return after all"
@@ -1315,8 +1353,8 @@ has_unsaved_decisions() {
   local saved current
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || is_status_only; then return 1; fi
   [[ "${INCIDENT}" == open* ]] || is_restoring || return
-  saved=$(get_saved_decisions) || abort
-  current=$(get_current_decisions) || abort
+  saved=$(get_saved_host_decisions) || abort
+  current=$(get_current_host_decisions) || abort
   [[ "${saved}" != "${current}" ]]
 }
 
@@ -1324,10 +1362,10 @@ save_changed_decisions() {
   if ! has_unsaved_decisions; then return 0; fi
   local LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
   (
-    end_outdated_decisions
-    save_decisions
+    drop_outdated_host_decisions
+    save_lost_host_decisions
   )
-  if [[ "${INCIDENT}" == open* ]]; then INCIDENT="open $(get_current_decisions)"; fi
+  if [[ "${INCIDENT}" == open* ]]; then INCIDENT="open $(get_current_host_decisions)"; fi
 }
 
 # Logs and runs a command that changes something, as the other scripts do.
@@ -1336,14 +1374,14 @@ run() {
   "$@" >/dev/null || die_timed_out 'could not save the decision' 'run recover.sh again'
 }
 
-# ---- ask: these functions get from the operator what cannot be observed.
+# ---- ask: these functions ask the operator for the facts that a script cannot observe.
 
 # Succeeds if the operator is to be asked what has happened to the lost hosts. The questions are skipped if nobody is at
 # the terminal, if an option already names other hosts, or if the run only reports the status.
 will_ask_about_hosts() {
   local given
   given=$(list_given_options --fenced --replace --retire --return --reattach --join --status) || abort
-  is_attended && [[ -z "${given}" ]]
+  is_interactive && [[ -z "${given}" ]]
 }
 
 # Asks the operator about the lost hosts, and sets the options that correspond to the answers. Further questions may
@@ -1360,24 +1398,24 @@ interview() {
     for host in ${lost}; do
       if can_reattach "${host}" && is_listed "${host}" "${JOINED_HOSTS}"; then reattachable+=" ${host}"; fi
     done
-    ask_about_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
+    ask_about_lost_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
   elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    lost=$(list_silent_hosts | omit_stopped_hosts)
-    ask_about_hosts "${lost}" ''
+    lost=$(list_unreachable_hosts | omit_stopped_hosts)
+    ask_about_lost_hosts "${lost}" ''
   fi
-  for host in "${!FATE_OF[@]}"; do # a host that answers again is no longer lost, even before it rejoins
-    if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && ! is_listed "${host}" "${lost}"; then unset 'FATE_OF[${host}]'; fi
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do # a host that answers again is no longer lost, even before it rejoins
+    if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && ! is_listed "${host}" "${lost}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
   done
   if [[ -n "${lost:-}" ]]; then observe_cluster; fi # the answers may have taken minutes
 }
 
-# Filters the host names on stdin. Omits the hosts that are up, and do not answer only because this recovery has stopped
-# their Control Plane.
+# Filters a list of unreachable hosts on stdin. Omits each host that is up, and is unreachable only because this
+# recovery has stopped its Control Plane.
 omit_stopped_hosts() {
   local host service=''
-  RUN_DIR=$(locate_run select_current_run)
+  RUN_DIR=$(locate_recovery_directory select_current_recovery_dir)
   while read -r host; do
-    if is_in_state begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
+    if is_recovery_in_state begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
     if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
   done
 }
@@ -1386,7 +1424,7 @@ omit_stopped_hosts() {
 # counts as down if its ports do not answer.
 list_lost_hosts() {
   local host silent
-  silent=$(list_silent_hosts)
+  silent=$(list_unreachable_hosts)
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || ! is_registered "${host}"; then continue; fi
     if is_listed "${host}" "${DOWN_HOSTS}" || { is_server "${host}" && is_listed "${host}" "${silent}"; }; then
@@ -1395,8 +1433,9 @@ list_lost_hosts() {
   done
 }
 
-# Succeeds if the script that ran last has reported, through request_option, that it needs this flag.
-has_request() {
+# Succeeds if the script that ran last has reported that it needs this command-line flag (see
+# request_prompt_for_option).
+has_requested_flag() {
   local flag="$1"
   local requested
   requested=$(read_summary Request | cut -d ' ' -f 1) || abort
@@ -1406,20 +1445,20 @@ has_request() {
 # Asks for the path of the backup, or for its private key, if phase 1 has stopped because it needs one of them.
 ask_for_backup() {
   local suggestion path
-  if has_request --from; then
+  if has_requested_flag --from; then
     suggestion=$(read_summary Request | sed -n 's/^--from //p')
     path=$(ask_for_file 'The backup to restore' "${suggestion}" "${CALLER_DIR}")
     record_answer --from "${path}"
-  elif has_request --identity; then
+  elif has_requested_flag --identity; then
     path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' - "${CALLER_DIR}")
     record_answer --identity "${path}"
-    keep_piped_identity
+    cache_piped_private_key
   fi
 }
 
 # Asks what phase 1 cannot find out about the servers that do not answer: whether they are fenced, and whether they may
 # have kept running behind a network partition.
-ask_about_silence() {
+ask_about_unreachable_servers() {
   local servers confirmed
   servers=$(read_summary Request | sed -n 's/^--fenced //p')
   if [[ -n "${servers}" ]]; then
@@ -1427,20 +1466,20 @@ ask_about_silence() {
     record_answer --fenced "${servers// /,}"
   fi
   confirmed=$(read_summary Request | sed -n 's/^--hold-promotions //p')
-  if has_request --hold-promotions; then ask_about_partition "${confirmed}"; fi
+  if has_requested_flag --hold-promotions; then ask_about_partition "${confirmed}"; fi
 }
 
 # ---- report: these functions say what has been done, and where to continue.
 
 # Ends the run, and tells the operator on which host to continue and with which command. At a terminal, the command
 # omits the options that recover.sh will ask about on that host.
-hand_over() {
+continue_on_other_host() {
   local row="$1" status="${2:-0}"
   local script role host subject machine due='' options=''
   read -r script role host subject _ <<<"${row}"
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
-  if [[ "${host}" == "${HOST}" ]]; then finish_here "${script}" "${options}"; fi
+  if [[ "${host}" == "${HOST}" ]]; then finish_with_local_next_step "${script}" "${options}"; fi
   if [[ -n "${CREDENTIAL_DAMAGE}" && "${role} ${subject}" == "remove ${HOST}" ]]; then
     if ! is_cluster_up; then status=75; fi
     advise_on_damaged_credentials
@@ -1448,15 +1487,15 @@ hand_over() {
   elif is_restore_phase "${role}"; then
     status=75
     info "The recovery is led by ${host}, which has not brought the cluster back yet, or cannot be reached from here"
-  elif [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; then
+  elif [[ "${role}" == 'remove' ]] && is_replacement_machine "${subject}"; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
-    info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
+    info "If this is a new machine, remove the old ${HOST} with the command below, which then prints the command to run here."
     options=" --replace ${HOST}"
   elif [[ "${role}" == 'promote' ]]; then
     info "A database instance on ${host} stays stopped until its data has been checked there"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
     machine='its new machine'
-    if ! is_attended; then options="${JOIN_OPTIONS}"; fi
+    if ! is_interactive; then options="${JOIN_OPTIONS}"; fi
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
     if [[ "${role}" == 'join' ]]; then role='manager'; else role='worker'; fi
     info "To join the Swarm, ${host} will ask for a token. To print it, run on ${RECOVERY_HOST}: docker swarm join-token ${role}"
@@ -1465,18 +1504,18 @@ hand_over() {
   elif [[ "${host}" != "${RECOVERY_HOST}" ]] && ! is_status_only; then
     advise_on_absent_host "${host}"
   fi
-  if ((status == 0)) && is_turned_away; then status=78; fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]] && ! is_attended; then options+=$(get_removal_options); fi
+  if ((status == 0)) && is_blocked_by_other_host; then status=78; fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]] && ! is_interactive; then options+=$(get_removal_options); fi
   if ! is_status_only; then report_absent_clients; fi
   options+=$(get_moved_option "${host}")
   # Name the next script only in unattended runs, for automation. A person needs only the host and the command.
-  if ! is_attended; then due="${script}. "; fi
+  if ! is_interactive; then due="${script}. "; fi
   finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: bash recover.sh${options}" "${script}" "${host}"
 }
 
 advise_on_damaged_credentials() {
   warn "${CREDENTIAL_DAMAGE}"
-  info "This machine can stay, but ${HOST} has to be removed and to join again. Its databases are then copied anew, and their data here is set aside."
+  info "This machine can stay, but ${HOST} has to be removed and to join again. Its database nodes are then copied again from other hosts, and their old data here is set aside."
   if ! is_cluster_up; then
     info "If ${HOST} was needed for quorum, the next command restores quorum first. ${HOST} counts as fenced, because it cannot start."
   fi
@@ -1484,11 +1523,12 @@ advise_on_damaged_credentials() {
 
 # Succeeds if an unattended run could do nothing, because another host has to go first. The run then exits with an
 # error, so that automation can retry it until it succeeds.
-is_turned_away() {
-  is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] && ! is_replaced_here "${HOST}"
+is_blocked_by_other_host() {
+  is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] \
+    && ! is_replacement_machine "${HOST}"
 }
 
-finish_here() {
+finish_with_local_next_step() {
   local script="$1" options="${2:-}"
   local word due='' words=()
   if [[ -n "${OPTIONS[--json]:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}${options:+, with${options}}" "${script}"; fi
@@ -1496,8 +1536,10 @@ finish_here() {
     if [[ "${word}" != '--status' ]]; then words+=("${word}"); fi
   done
   if ((${#words[@]} > 0)); then options+=" $(quote_words "${words[@]}")"; fi
-  if ! is_attended; then due="${script}, "; fi
-  if ! is_attended && [[ "${script}" == *-remove-* ]] && has_unconfirmed_removal; then options+=$(get_removal_options); fi
+  if ! is_interactive; then due="${script}, "; fi
+  if ! is_interactive && [[ "${script}" == *-remove-* ]] && has_unconfirmed_removal; then
+    options+=$(get_removal_options)
+  fi
   finish 3 here "Next: ${due}here on ${HOST}, run: bash recover.sh${options}" "${script}"
 }
 
@@ -1506,10 +1548,10 @@ advise_on_absent_host() {
   local given
   if ! is_machine_answering "${API_URL_OF["${host}"]}"; then
     info "Power ${host} on now. If it has a new address, add: --host ${host} --address ADDRESS"
-  elif is_attended || is_old_machine_up "${host}"; then
+  elif is_interactive || is_old_machine_up "${host}"; then
     return
   fi
-  if is_attended; then
+  if is_interactive; then
     info "If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
   else
     given=$(get_removal_options)
@@ -1518,21 +1560,21 @@ advise_on_absent_host() {
   fi
 }
 
-# Tells the operator to power on the client hosts that are down. A returning client host has no script of its own, so no
-# other step would mention it, although its databases are down.
+# Tells the operator to power on the client hosts that are down. No script has to run on a returning client host, so no
+# other step would mention that host, although its databases are down.
 report_absent_clients() {
   local host absent=''
   for host in "${HOSTS[@]}"; do
     if ! is_listed "${host}" "${DOWN_HOSTS}" || is_one_of "${host}" "${HOST}" "${SERVERS[@]}"; then continue; fi
     if ! is_destroyed "${host}"; then absent+=" ${host}"; fi
   done
-  absent=$(list_silent_machines "${absent}")
+  absent=$(list_unresponsive_hosts "${absent}")
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
 }
 
-# Prints the option that passes on address changes that the next host cannot learn from the cluster. These are the
-# recovery host's new address, and new addresses of client hosts, which are passed from host to host until they reach
-# the recovery host.
+# Prints the --moved option for the command that the operator runs on the next host. The option passes on the new
+# addresses that the next host cannot learn from the cluster: the address of the recovery host, and those of client
+# hosts. Client addresses are passed from host to host until they reach the recovery host.
 get_moved_option() {
   local next_host="$1"
   local host moves=''
@@ -1546,7 +1588,7 @@ get_moved_option() {
   if [[ -n "${moves}" ]]; then echo " --moved ${moves}"; fi
 }
 
-record_achievement() {
+record_completed_step() {
   local script="$1"
   local row path role subject achievement
   for row in "${SCRIPTS[@]}"; do
@@ -1570,15 +1612,15 @@ record_achievement() {
     join | client-join) achievement="joined the new ${subject}" ;;
     *) achievement="brought ${subject} back" ;;
   esac
-  if ! is_one_of "${achievement}" "${ACHIEVEMENTS[@]}"; then ACHIEVEMENTS+=("${achievement}"); fi
+  if ! is_one_of "${achievement}" "${COMPLETED_STEPS[@]}"; then COMPLETED_STEPS+=("${achievement}"); fi
 }
 
 # Prints what this run has done, and the most recent state of the cluster and databases that its scripts have reported.
 print_summary() {
   local achieved cluster databases reminder
   echo >&3 || true
-  if ((${#ACHIEVEMENTS[@]} > 0)); then
-    printf -v achieved ', %s' "${ACHIEVEMENTS[@]}"
+  if ((${#COMPLETED_STEPS[@]} > 0)); then
+    printf -v achieved ', %s' "${COMPLETED_STEPS[@]}"
     info "Done: ${achieved#, }"
   fi
   report_dropped_nodes
@@ -1607,7 +1649,7 @@ report_dropped_nodes() {
 abridge_lines() {
   local -a lines
   mapfile -t lines
-  abridge_list "${lines[@]}"
+  print_shortened_list "${lines[@]}"
 }
 
 report_closed_nodes() {
@@ -1619,14 +1661,15 @@ report_closed_nodes() {
   done
 }
 
-# Prints, as JSON, the saved result of the last row comparison for each database that has findings.
+# Prints, as JSON, the saved result of the last comparison of rows between nodes, for each database in which that
+# comparison has found something.
 get_repair_plans() {
   jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {}' \
     <<<"${RECORDS}" 2>/dev/null
 }
 
 # Suggests what to try if a step keeps failing, because the script's own advice is often just to run it again.
-offer_next_remedy() {
+suggest_fix_for_repeated_failure() {
   local role="$1"
   local remedy restart='restart Docker here'
   case "${role}" in
@@ -1648,17 +1691,18 @@ offer_next_remedy() {
   info "If this step keeps failing: ${remedy}"
 }
 
-finish_outage() {
+finish_with_quorum_intact() {
   info "Only if a disk is lost or damaged, run bash recover.sh on ${RECOVERY_HOST}, and answer replace, retire or reattach"
   info 'If a recovery is unfinished, run bash recover.sh again once every server is up'
   finish 0 elsewhere "Quorum is intact. Start ${ABSENT_VOTERS}, which rejoins without any script. Stop no other server until then."
 }
 
-# Ends a recovery that has no steps left. If a database still needs the operator's decision (the verdict REPAIR), a real
-# run still exits with status 0: that database works, and callers rely on this status.
-finish_with_verdict() {
+# Ends a recovery that has no steps left. A database may still need the operator's decision, which verification shows as
+# REPAIR. Except with --status, the exit status is 0 even then, because that database works, and callers rely on this
+# status.
+finish_with_recovery_result() {
   local undecided status=0
-  undecided=$(get_undecided_databases "${INCIDENT}")
+  undecided=$(get_databases_awaiting_decision "${INCIDENT}")
   if [[ -n "${undecided}" ]]; then
     if is_status_only; then status=3; fi
     finish "${status}" here "The cluster is back, but ${undecided} still needs your decision. Do what the table above says, then run recover.sh again."
@@ -1703,17 +1747,18 @@ finish() {
   exit "${status}"
 }
 
-# ---- status: these functions say what is done and what is left. The next step is that of `decide`, as in any run.
+# ---- status: these functions print what is done and what is left. As in any run, `decide` chooses the next step.
 
 report_progress() {
   local finished left
   if ! is_cluster_up && [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && needs_quorum && ! is_listed start "${FINISHED_PHASES}" && ! is_idle; then
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && needs_quorum_restore \
+    && ! is_listed start "${FINISHED_PHASES}" && ! is_healthy_without_recovery; then
     finished=$(list_finished_phases | tail -n 1)
-    left='restoring quorum, and all that follows'
+    left='restoring quorum, and all later steps'
   elif [[ "${IS_ANNOUNCED}" == 'yes' ]]; then
     finished=$(list_finished_tasks | join_lines)
-    left=$(list_open_tasks | join_lines)
+    left=$(list_unfinished_tasks | join_lines)
   else
     return 0
   fi
@@ -1742,48 +1787,48 @@ list_finished_tasks() {
   if is_verified "${INCIDENT}"; then echo 'the cluster is verified'; fi
 }
 
-list_open_tasks() {
+list_unfinished_tasks() {
   local host row when awaited scope undecided saved
-  saved=$(get_saved_decisions)
+  saved=$(get_saved_host_decisions)
   if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then echo 'reviving the Swarm'; fi
   for host in ${REGISTERED_HOSTS}; do
-    row=$(find_row "${host}" remove)
+    row=$(find_script_row "${host}" remove)
     read -r _ _ _ _ when _ <<<"${row}"
-    if is_destroyed "${host}" && is_listed "${host}=${FATE_OF["${host}"]}" "${saved}"; then
-      echo "removing ${host}, which must stay off (confirmed: ${FATE_OF["${host}"]})"
-    elif is_given_up "${host}" "${when}" && is_due remove "${host}"; then
+    if is_destroyed "${host}" && is_listed "${host}=${LOST_HOST_ACTION_OF["${host}"]}" "${saved}"; then
+      echo "removing ${host}, which must stay off (confirmed: ${LOST_HOST_ACTION_OF["${host}"]})"
+    elif is_host_to_be_removed "${host}" "${when}" && is_script_pending remove "${host}"; then
       echo "removing ${host}"
-    elif ! is_up "${host}"; then
+    elif ! is_host_up "${host}"; then
       echo "bringing ${host} back"
     fi
   done
-  awaited=$(list_awaited_hosts)
+  awaited=$(list_unreplaced_hosts)
   for host in ${awaited}; do echo "replacing ${host}"; done
   for host in ${WAITING_CLIENTS}; do echo "checking the instances on ${host}"; done
   for scope in ${HELD_SCOPES}; do echo "giving ${scope} a primary"; done
-  if is_due re-add; then echo 'updating the databases'; fi
-  undecided=$(get_undecided_databases "${INCIDENT}")
+  if is_script_pending re-add; then echo 'updating the databases'; fi
+  undecided=$(get_databases_awaiting_decision "${INCIDENT}")
   if [[ -n "${undecided}" ]]; then
     echo "your decision on ${undecided}"
-  elif is_due verify; then
+  elif is_script_pending verify; then
     echo 'verification'
   fi
 }
 
 # Dry-runs a script for --status, and returns its exit status. Of the script's output, only errors and the results of
 # verification are shown.
-check_quietly() {
+dry_run_script_quietly() {
   local script="$1" role="$2" flags="$3"
   local output verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
   output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
-  # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_failure reports.
-  if ! is_one_of "${status}" 0 3 130 137 143 && ! is_reported "${status}" && [[ "${output}" != *'  ERROR: '* ]]; then
+  # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_script_failure reports.
+  if ! is_one_of "${status}" 0 3 130 137 143 && ! is_die_exit_status "${status}" && [[ "${output}" != *'  ERROR: '* ]]; then
     die 75 "could not check ${script} (status ${status}), so the next step is not known" 'run this script again'
   fi
   verdict=$(read_summary Databases) || abort
   if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* || "${HAS_CREDENTIALS}" == 'no' ]]; then
-    label='Found' # a refusal, a verdict, or what a new machine has to wait for, is an answer and not a failure
+    label='Found' # for --status, a refusal, a database problem or a waiting new machine is a result, not an error
   fi
   if [[ "${output}" =~ \ \ Fix:\ ([^$'\n']*)$ ]]; then REMEDY="${BASH_REMATCH[1]//this script/recover.sh}"; fi
   if [[ "${role}" != 'verify' ]]; then output=$(sed -n '/  ERROR: /p' <<<"${output}") || abort; fi
@@ -1791,18 +1836,18 @@ check_quietly() {
   return "${status}"
 }
 
-# Succeeds if the script is already known to be due, so that a person who asks for the status need not wait for its
-# preflight checks. With --json the dry run is never skipped, because automation relies on those checks.
+# Succeeds if the script is already known to have work to do, so that --status need not wait for the script's preflight
+# checks. With --json the dry run is never skipped, because automation relies on those checks.
 can_skip_dry_run() {
   local role="$1"
   local subject
   read -r _ _ _ subject _ <<<"${ROW:-}"
   if [[ -n "${OPTIONS[--json]:-}${REQUESTS}" ]]; then return 1; fi
   case "${role}" in
-    prepare) is_in_state begun restored ;;
+    prepare) is_recovery_in_state begun restored ;;
     start) is_restoring ;;
-    reattach | remove | client-restart) [[ "${IS_ANNOUNCED}" == 'yes' ]] && is_due "${role}" "${subject}" ;;
-    join | client-clear) is_removed "${HOST}" && is_due "${role}" "${HOST}" ;;
+    reattach | remove | client-restart) [[ "${IS_ANNOUNCED}" == 'yes' ]] && is_script_pending "${role}" "${subject}" ;;
+    join | client-clear) is_removed "${HOST}" && is_script_pending "${role}" "${HOST}" ;;
     *) false ;;
   esac
 }
@@ -1820,7 +1865,7 @@ can_skip_dry_run() {
 # == bundle.sh
 
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
-start_in_bundle() {
+initialize_from_bundle() {
   local changed command_line
   parse_options "$@"
   printf -v command_line ' %q' "$0" "$@"
@@ -1836,11 +1881,11 @@ start_in_bundle() {
   HOST="${OPTIONS[--host]:-}"
   load_new_addresses "${DATA_DIR_OF[@]}"
   if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
-  find_host
+  identify_local_host
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
 
-# Warns about missing scripts of this host, but does not refuse: the scripts that this incident needs may all be here.
+# Warns if the bundle lacks some of this host's scripts. That is not an error, because this recovery may not need them.
 report_missing_scripts() {
   local missing
   load_bundle_contents
@@ -1851,8 +1896,9 @@ report_missing_scripts() {
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. Each script's host comes from the plan, because a file name is
-# ambiguous if a host ID contains "-on-".
+# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT, and INCLUDED_HOSTS
+# (the hosts that have a script in this copy). Each script's host comes from plan.json, because a file name is ambiguous
+# if a host ID contains "-on-".
 load_bundle_contents() {
   local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
@@ -1876,9 +1922,10 @@ list_planned_scripts() {
   awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
 }
 
-# Succeeds if this copy has no script of the given host, but has scripts of another. That is normal for a per-host
-# archive. If only some of a host's scripts are missing, or those of every host, the copy is incomplete.
-is_host_left_out() {
+# Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
+# in the per-host archives that `plan pack` writes. In contrast, a copy is incomplete if it has only some of a host's
+# scripts, or no scripts at all.
+is_host_omitted_from_bundle() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
 }
@@ -1886,12 +1933,13 @@ is_host_left_out() {
 is_per_host_archive() {
   local host
   for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_left_out "${host}"; then return 0; fi
+    if is_host_omitted_from_bundle "${host}"; then return 0; fi
   done
   return 1
 }
 
-# Prints the listed files that this copy should have, but does not.
+# Prints the files in SHA256SUMS that are missing from this copy of the bundle, except those that a per-host archive
+# omits.
 list_missing_files() {
   local path
   local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
@@ -1900,9 +1948,9 @@ list_missing_files() {
     if [[ -e "${path}" || -L "${path}" ]]; then
       echo "${path}"
     elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
-      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+      is_host_omitted_from_bundle "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
     elif [[ "${path}" =~ ${document} ]]; then
-      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+      is_host_omitted_from_bundle "${BASH_REMATCH[1]}" || echo "${path}"
     elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
       echo "${path}"
     fi
@@ -1913,7 +1961,7 @@ list_missing_files() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == new-addresses.sh
@@ -1923,8 +1971,9 @@ list_missing_files() {
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1932,30 +1981,31 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
   done
   # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
   done
 }
 
-require_valid_move() {
+require_valid_new_address() {
   local host="$1" address="$2"
   local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
   if [[ -z "${known}" ]]; then
     die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
   elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
   elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
   # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
@@ -1971,7 +2021,7 @@ require_valid_move() {
 
 # Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
 # script does not define are skipped.
-move_host() {
+set_host_address() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
   local -a names=()
@@ -1988,39 +2038,39 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
   while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
   done <<<"${host_states}"
 }
 
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
   for address in ${addresses}; do
     if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
   done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
@@ -2048,20 +2098,21 @@ require_own_address() {
   local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
   if ! is_own_address "${address}"; then
-    translation=$(describe_declaring_translation "${address}")
+    translation=$(print_nat_advice "${address}")
     die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
   fi
 }
 
-# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
-find_host() {
+# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
+# several hosts run on this machine, --host chooses one.
+identify_local_host() {
   local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
-    translation=$(describe_declaring_translation ADDRESS)
-    die 78 'this machine has the address of no host in this bundle' \
+    translation=$(print_nat_advice ADDRESS)
+    die 78 'this machine has an address that matches no host in this bundle' \
       "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
@@ -2081,43 +2132,46 @@ get_hosts_by_machine_id() {
   echo "${found[*]}"
 }
 
-# Names are resolved in parallel, because the name server may be down too.
+# Prints the hosts whose address belongs to this machine. Names are resolved in parallel, because DNS may be down too.
 get_hosts_by_address() {
   local own
   # Debian resolves a machine's own name to 127.0.1.1.
   own=$(
-    list_translated_addresses
+    list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
   )
-  ask_each "${HOSTS[*]}" name_if_at "${own}"
+  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
 }
 
-name_if_at() {
+print_host_if_at_addresses() {
   local addresses="$1" host="$2"
   local ip_addresses
-  ip_addresses=$(ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
-# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
+# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
+# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
+# would lack: the original Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+    return 0
+  fi
   is_listening "${api_url}" 1.3 || return
   state=$(probe_api "${api_url}" 2) || abort
   [[ "${state}" != 'uninitialized' ]]
 }
 
-# Prints those of the hosts that neither accept a connection nor refuse it.
-list_silent_machines() {
+# Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
+list_unresponsive_hosts() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent
+  query_each_in_parallel "${hosts}" print_host_if_unresponsive
 }
 
-name_if_silent() {
+print_host_if_unresponsive() {
   local host="$1"
   if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
@@ -2129,7 +2183,7 @@ name_if_silent() {
 # running on the wrong machine, or on one that has moved. So the operator lists such addresses in
 # /etc/plan-nat-addresses.
 
-list_translated_addresses() {
+list_nat_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
@@ -2141,8 +2195,8 @@ list_translated_addresses() {
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
@@ -2151,7 +2205,7 @@ is_own_address() {
   return 1
 }
 
-describe_declaring_translation() {
+print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
@@ -2166,24 +2220,25 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
+is_file_truncated() {
   local file="$1" ending="$2"
   local text
   [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
   [[ ! "${text}" =~ ${ending} ]]
 }
 
-# The password goes into the environment, because any user can read a command line.
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
 load_credentials() {
   local directory="$1"
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
@@ -2211,11 +2266,12 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or silent: whether the member at a client URL has a leader.
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
@@ -2253,7 +2309,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -2270,7 +2326,7 @@ api_query() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -2289,7 +2345,7 @@ read_host_entries() {
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
+  detect_new_server_addresses "${HOST_STATES}"
 }
 
 is_registered() {
@@ -2322,7 +2378,7 @@ probe_service_node() {
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
     | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
@@ -2334,7 +2390,8 @@ probe_node() {
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
+# Looks for a ready Swarm node at one of a host's addresses, and prints `ready as NODE_ID`. If there is none, prints the
+# state of the node on which the host's service is placed.
 probe_client_node() {
   local host="$1"
   local address ip_addresses node
@@ -2346,7 +2403,7 @@ probe_client_node() {
 }
 
 # Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
-has_new_node() {
+has_replacement_swarm_node() {
   local host="$1"
   local pinned state
   pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
@@ -2355,11 +2412,12 @@ has_new_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
-describe_ready_node() {
+# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
+# machine is up. Otherwise fails.
+describe_if_swarm_node_ready() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
@@ -2379,7 +2437,7 @@ probe_replicas() {
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Like get_nodes, without waiting for a leader.
+# Prints all Swarm nodes as a JSON array. Unlike get_nodes, this does not retry while the Swarm has no leader.
 probe_nodes() {
   local listing
   local -a ids
@@ -2388,13 +2446,13 @@ probe_nodes() {
   docker_once node inspect "${ids[@]}"
 } 2>/dev/null
 
-# Prints elected or none. Without a leader, Docker says so or hangs.
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
 probe_swarm_leader() {
   local error status=0
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
   local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
     printf '%s\n' "${error}" >&2
     return "${status}"
   fi
@@ -2410,7 +2468,7 @@ probe_swarm_leader() {
 # == questions.sh
 
 # Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
-is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
@@ -2430,7 +2488,7 @@ ask_to_choose() {
   local typed listed
   printf -v listed ', %s' "${choices[@]}"
   while true; do
-    typed=$(ask "${question}" "${default}") || return
+    typed=$(ask "${question}" "${default}")
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
     info "Type one of: ${listed#, }"
   done
@@ -2443,34 +2501,34 @@ ask_for_file() (
   local path
   cd -- "${directory}" || return
   while true; do
-    path=$(ask "${question}" "${default}") || return
+    path=$(ask "${question}" "${default}")
     if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
-      info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
+      info 'That is a key, not a path, and it is now on your screen. To paste a key without showing it, press Enter first.'
       continue
     fi
     path="${path/#\~\///root/}"
     if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
     if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
-    if is_responding "${path}" && [[ -f "${path}" ]]; then break; fi
+    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then break; fi
     info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
   done
   printf '%s\n' "${path}"
 )
 
 # Prints the other hosts that accept no connection.
-list_silent_hosts() {
+list_unreachable_hosts() {
   local host listening
-  listening=$(get_listening 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
+  listening=$(get_listening_endpoints 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
     if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
   done
 }
 
-# Asks whether each unreachable host will return, be replaced or be retired. A host that the inventory already declares
-# destroyed is skipped, unless it is still a voting member of a cluster with quorum: the inventory describes a loss of
-# quorum, so it does not apply to that case.
-ask_about_hosts() {
+# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
+# that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
+# The inventory describes a loss of quorum, so it does not apply to such a cluster.
+ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host fate earlier
   local -a open=() fates
@@ -2482,14 +2540,14 @@ ask_about_hosts() {
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
-  if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
-  earlier=$(format_decisions)
+  if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
+  earlier=$(format_lost_host_decisions)
   if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${FATE_OF["${host}"]:-return}" "${fates[@]}")
-    if [[ "${fate}" != 'return' || -n "${FATE_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
+    if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
@@ -2497,9 +2555,9 @@ ask_about_partition() {
   local confirmed="${1:-}"
   local typed
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
-  info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
+  info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance whose host you have not given up'
+  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
   if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
   typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
@@ -2521,22 +2579,22 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
@@ -2562,7 +2620,7 @@ etcdctl_within() {
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -2573,10 +2631,10 @@ get_key_root() {
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
@@ -2587,8 +2645,8 @@ get_stored_value() {
 # Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
 # with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
 # Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2609,12 +2667,12 @@ jq_decode_records() {
 
 # == summarize-records.jq
 
-# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
-# separated by semicolons:
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
+# seven fields, separated by semicolons:
 #   1   the client hosts that have a quarantined instance
-#   2   the retired hosts
+#   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored
-#   4   the held nodes
+#   4   the held nodes, whose promotion is blocked
 #   5   whether earlier removals have left work for the re-add script: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the incident record, which says how far that recovery has come
@@ -2625,8 +2683,8 @@ jq_summarize_records() {
       or (.voters and ($servers / " " - .voters | has_registered));
 
     [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      # The spec of a deleted database stays on record in case the operator wants to restore it later, so a deleted
-      # database counts as "maybe".
+      # Whether the re-add script has work. A deleted database counts as "maybe", because its spec is kept in etcd in
+      # case the operator wants to restore the database later.
       [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
       [.recovery], [.incident]]
     | map(join(" ")) | join(";")' "$@"
@@ -2636,7 +2694,7 @@ jq_summarize_records() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: FATE_OF, PLAN, RUN_DIR
+# Sets: LOST_HOST_ACTION_OF, PLAN, RUN_DIR
 # State in $RUN_DIR: fates
 # State in plan-recovery/, on disk or in etcd: incident
 
@@ -2645,33 +2703,34 @@ jq_summarize_records() {
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
   local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
     directory="${directory##*/}"
     PLAN="${directory%-*}"
   fi
 }
 
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+select_latest_recovery_dir() {
   local directory latest=1
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -2680,15 +2739,15 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
+# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+select_current_recovery_dir() {
+  use_plan_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
 # Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
 get_host_of_recovery() {
@@ -2705,15 +2764,15 @@ get_host_of_recovery() {
 # slow start is not mistaken for another loss of quorum.
 
 # If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
-wait_for_own_start() {
+wait_for_local_control_plane() {
   local directory state damage
   if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
-  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
   state=$(get_recovery_state "${directory:-/nonexistent}") || abort
   is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
-  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start; then
+  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
     require_node_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
@@ -2721,7 +2780,7 @@ wait_for_own_start() {
 }
 
 # Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.
-probe_own_start() {
+probe_local_control_plane_start() {
   local has_leader api_state='silent' voters
   has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
   if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
@@ -2732,19 +2791,19 @@ probe_own_start() {
   elif [[ "${has_leader}" == 'yes' ]]; then
     echo starting
   elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
-    probe_election "${voters}"
+    probe_quorum_of_running_voters "${voters}"
   else
     probe_service_start "${SERVICE_OF["${HOST}"]}"
   fi
 }
 
 # Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
-probe_election() {
+probe_quorum_of_running_voters() {
   local voters="$1"
   local voter running
   local -a peer_urls=()
   for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
-  running=$(get_listening 0.3 "${peer_urls[@]}" | wc -l) || return
+  running=$(get_listening_endpoints 0.3 "${peer_urls[@]}" | wc -l) || return
   if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
 }
 
@@ -2784,7 +2843,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -2799,19 +2858,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
 # Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
 # Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
+get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -2819,13 +2879,13 @@ get_current_run() {
 }
 
 # Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
+is_recovery_in_state() {
   local state
   state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # ==== 4. Service ======================================================================================================
 
@@ -2867,60 +2927,64 @@ require_node_up() {
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
 # A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
 # of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
+load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
-  declare -gA FATE_OF=()
+  declare -gA LOST_HOST_ACTION_OF=()
   if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
   fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
 }
 
-save_decisions() {
+save_lost_host_decisions() {
   local entries
-  entries=$(format_decisions)
+  entries=$(format_lost_host_decisions)
   log "Decisions: ${entries:-none}"
-  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
+  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else save_lost_host_decisions_to_etcd; fi
 }
 
-publish_decisions() {
+save_lost_host_decisions_to_etcd() {
   local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
+  entries=$(format_lost_host_decisions)
+  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
   local host entries=''
   for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
   done
   echo "${entries}"
 }
 
-# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
-# will be replaced, so it does not overwrite an earlier `retire`.
-add_decisions_from_options() {
+# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
+# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
+# it without a replacement).
+add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
-  unset 'FATE_OF[${HOST}]'
+  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
+  unset 'LOST_HOST_ACTION_OF[${HOST}]'
 }
 
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
 
 # ==== 4. Service ======================================================================================================
 
@@ -2984,7 +3048,7 @@ quote_words() {
 # An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
 # the file name, because files get renamed in transit.
 
-read_identity() {
+read_age_private_key() {
   local identity="$1"
   if [[ "${identity}" == '-' && -t 0 ]]; then
     ask_for_secret 'Paste the age private key' AGE-
@@ -3013,7 +3077,7 @@ has_too_few_managers() {
 
 # Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
 # port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_revival() {
+needs_swarm_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
   leader=$(probe_swarm_leader) || abort
@@ -3029,7 +3093,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -3062,7 +3126,7 @@ list_voting_members() {
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
 #                                     listed with `repair:` still needs a decision from the operator
 
-record_incident() {
+save_recovery_status_to_etcd() {
   local record="$1"
   # Change: etcdctl put plan-recovery/incident ...
   run etcdctl_timed put plan-recovery/incident "${record}"
@@ -3074,8 +3138,9 @@ is_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the databases for which the last verification has asked for a decision, separated by commas.
-get_undecided_databases() {
+# Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
+# commas. The argument is the value of the etcd key plan-recovery/incident.
+get_databases_awaiting_decision() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then
     record="${record#* repair:}"
@@ -3093,16 +3158,16 @@ get_undecided_databases() {
 # Ends a promotion hold by making the most advanced instance the primary.
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. An
-# instance that cannot be compared keeps the node held, unless its host is fenced and a survivor had caught up, or the
-# operator gives up that instance.
+# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. If
+# an instance cannot be compared, the node stays held. The exceptions are that its host is fenced and a survivor had
+# caught up, or that the operator decides to go on without the instance.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
 
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
-list_promotion_work() {
+list_pending_promotions() {
   local records="$1"
-  { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
 }
 
 # == promotion-hold.sh
@@ -3115,7 +3180,7 @@ list_promotion_work() {
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-list_local_holds() {
+list_promotion_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
@@ -3124,10 +3189,10 @@ list_local_holds() {
 
 # == list-promotion-work.jq
 
-# Lists the work that the promote script can do now. Reads the result of read_records, and prints the held nodes, the
-# quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion can proceed
-# if the new primary has not been prepared for writes yet, or if a peer that still has to be compared with it has a
-# primary or has been removed.
+# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state, and prints the held
+# nodes, the quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion
+# can proceed in two cases. Either the new primary still has to be prepared for writes, or another node that still has
+# to be compared with it now has a primary or has been removed.
 jq_list_promotion_work() {
   jq '
     . as {$instances, patroni: $keys}
@@ -3149,27 +3214,28 @@ jq_list_promotion_work() {
 # that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
-# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
-# no record, because the re-add script runs there and inspects the disk itself.
-list_clearing_work() {
+# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
+# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
+# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
+# re-add script runs there and inspects the disk itself.
+list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_directories "${records}"
+    list_dropped_instance_directories "${records}"
   else
     jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
-# because a removal is recorded before its request is sent, and so may never have happened.
-list_dropped_directories() {
+# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
+# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
+list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
   databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
   for database in ${databases}; do
     directories=$(list_instance_directories)
-    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
     jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
       <<<"${spec:-null}" || return
   done
@@ -3177,8 +3243,8 @@ list_dropped_directories() {
 
 # == list-waiting-databases.jq
 
-# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
-# nothing if $host has already recorded that it has moved the data of those instances aside.
+# Reads the result of read_etcd_database_state, and prints the databases from which an instance on $host has been
+# dropped. Prints nothing if $host has already recorded that it has moved the data of those instances aside.
 jq_list_waiting_databases() {
   jq '
     select(.cleared[$host] == null and .removed != {})
@@ -3200,7 +3266,7 @@ list_instance_directories() {
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
-die_unreadable() {
+die_database_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
@@ -3226,7 +3292,7 @@ jq_list_dropped_directories() {
 
 # Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
+is_file_system_responding() {
   local path="$1"
   local status=0 killed=137
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
@@ -3266,23 +3332,23 @@ confirm_fencing() {
 
 # Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
 # in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
+show_planned_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
   if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
+    print_dry_run_detail "    ${change}"
   done <<<"${listing}"
 }
 
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
+# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
+# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
+# step only when they are met.
+get_changes_from_script_header() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
     BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
@@ -3316,8 +3382,9 @@ fill_in_variables() {
 
 # == format-consequences.jq
 
-# Reads lines of SUBJECT OUTCOME, where a subject is a host, a database or a node, and prints them as a table. If there
-# are more than 14 rows, subjects with the same outcome are merged into one row, unless $all is true.
+# Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
+# a node, followed by what happens to it. If there are more than 14 rows, the rows with the same consequence are merged,
+# unless $all is true.
 jq_format_consequences() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
@@ -3340,19 +3407,20 @@ jq_format_consequences() {
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == consequences.sh
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
 # Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
 # `show`, and --status omits them.
-print_detail() {
+print_dry_run_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -3370,8 +3438,8 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -3379,9 +3447,9 @@ has_generated_config() {
 }
 
 # == failures.sh
-# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
-# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
-# function that a condition calls, so each read in such a function has to check its own status.
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -3391,18 +3459,18 @@ abort() {
   report_failed_read "${status}" "${BASH_LINENO[0]}"
 }
 
-# Succeeds for the statuses with which `die` exits, once it has reported an error.
-is_reported() {
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
   local status="$1"
   ((status >= 64 && status <= 78))
 }
 
-# Exits, and says what could not be read and what is left undone.
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
-  if is_reported "${status}"; then exit "${status}"; fi
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
   if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
@@ -3419,8 +3487,9 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Reports failed commands in a script that lacks the shared runtime. See `die` for status 70.
-trap_failed_reads() {
+# Installs the error traps for a script that does not include runtime.sh. `die` exits with 70 in place of 1, so the exit
+# trap turns 70 back into 1.
+install_error_traps() {
   set -E
   shopt -s inherit_errexit
   trap 'abort' ERR
@@ -3437,86 +3506,91 @@ is_true() {
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
-  has_status 1 || abort
+  has_exit_status 1 || abort
   return 1
 }
 
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
-has_status() {
+has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
-# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
-# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
-# error, programs often go on to blame their input.
-has_answered() {
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
-  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
   [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-is_fault_of_machine() {
+is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
   local others='no space left|disk quota exceeded|read-only file system|too many open files'
   [[ "${output,,}" =~ ${memory}|${others} ]]
 }
 
-is_access_failure() {
+is_permission_or_io_error() {
   local output="$1"
   local pattern='permission denied|operation not permitted|input/output error|stale file handle'
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
-# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
-  if is_fault_of_machine "${output}"; then
+  if is_out_of_resources_error "${output}"; then
     die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
       'check free -m, df and ulimit -a, then run this script again'
   fi
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered, and otherwise reports its failure.
-check_answer() {
+# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
+# failure.
+report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
-  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
-# (see has_answered). Any other failure ends the script.
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
-get_response() {
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
   output=$("${command[@]}" 2>&1) || status=$?
-  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
 
 # Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
 has_listed_checksums() {
-  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' check_files "$@"
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-check_files() (
+verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
 )
@@ -3550,7 +3624,7 @@ is_listed() {
 }
 
 # Prints its arguments with commas between them, or the first few of many.
-abridge_list() {
+print_shortened_list() {
   local shown
   printf -v shown ', %s' "${@:1:4}"
   if (($# > 4)); then shown+=" and $(($# - 4)) more"; fi
@@ -3568,14 +3642,14 @@ has_same_items() {
   done
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
@@ -3594,7 +3668,7 @@ get_ip_addresses() {
   elif entries=$(with_timeout 10 getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    has_status "${not_found}" || has_status "${timed_out}"
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
 }
 
@@ -3604,12 +3678,12 @@ is_ip_address() {
   [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
 }
 
-is_same_family() {
+is_same_ip_version() {
   local first="$1" second="$2"
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-has_address() {
+has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
@@ -3666,29 +3740,31 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
-name_if_listening() {
+print_endpoint_if_listening() {
   local seconds="$1" endpoint="$2"
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
-is_peer_failure() {
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
+is_http_or_network_error() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
 
-# Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
   local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
@@ -3715,7 +3791,7 @@ set_option() {
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
   case "${placeholder}" in
-    *FILE) # the script changes its working directory
+    *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
@@ -3735,7 +3811,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of these flags that were given, and their values, one word per line.
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -3773,10 +3849,11 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -3790,15 +3867,15 @@ warn() {
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -3827,26 +3904,27 @@ ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
   printf '%s' "${prompt}" >&3
-  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_refusal "${typed}"; do
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_answer_no "${typed}"; do
     printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
   done
   [[ "${typed}" == "${word}" ]]
 }
 
-is_refusal() {
+is_answer_no() {
   local typed="$1"
   is_one_of "${typed,,}" n no
 }
 
-# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
+# nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
-  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
     # A key file begins with comments, and a pasted join command with a sentence.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
-    info "That line lacks ${marker}. Paste it again, or type no to stop:"
+    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
@@ -3857,7 +3935,7 @@ ask_for_secret() {
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)" || return
+  commands+="|$(get_service_command_pattern)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -3869,13 +3947,13 @@ add_sudo() {
 # == swarm/sudo.sh
 
 # Prints a pattern for the commands that manage services, which need root.
-get_service_commands() {
+get_service_command_pattern() {
   printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
 }
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
-# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -3889,10 +3967,11 @@ with_timeout() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
+  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
+  # exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
 
@@ -3923,7 +4002,7 @@ poll_until() {
   done
 }
 
-# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
 die_timed_out() {
   local problem="$1" fix="$2"
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
@@ -3931,7 +4010,7 @@ die_timed_out() {
 
 # == tools.sh
 
-# Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
   local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
@@ -3945,7 +4024,7 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -3955,7 +4034,7 @@ use_bundled_tools() {
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
 # 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
-require_reviewed_tools() {
+require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
   if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
@@ -3963,7 +4042,7 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
@@ -4027,17 +4106,17 @@ SELF=$(readlink -f -- "$0")
 CALLER_DIR="${PWD}"
 TYPED_OPTIONS=("$@")
 IDENTITY='' # the key for a backup, if it is not in a file
-POSITION=0 # the first row of SCRIPTS that this run has not dealt with
+POSITION=0 # the index of the first script in SCRIPTS that this run has not run or skipped yet
 FINISHED=()
-ACHIEVEMENTS=() # what this run has done, as phrases for the summary
-LEFT=() # what keeps the cluster from being as redundant as before
+COMPLETED_STEPS=() # what this run has done, as phrases for the summary
+LEFT=() # the work that is left until the cluster is as redundant as before, for the summary
 POSTPONED=''
 LAST_APPLIED=''
-SUMMARY_START=0 # how many lines the summary had when the latest script started
+SUMMARY_START=0 # how many lines the summary file had when the latest script started
 ABSENT_VOTERS=''
 OLD_CLUSTER_HOSTS='' # the servers that have a leader in the cluster from before the recovery
 RUN_DIR='/nonexistent' # on the recovery host, the directory of the recovery
 REMEDY='' # the suggested fix for a problem that a dry run has found under --status
-declare -A OPTIONS=() ANSWERS=() FATE_OF=()
-trap_failed_reads
+declare -A OPTIONS=() ANSWERS=() LOST_HOST_ACTION_OF=()
+install_error_traps
 main "$@"

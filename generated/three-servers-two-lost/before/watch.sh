@@ -39,7 +39,8 @@ readonly HOUR=3600 DAY=86400
 readonly BACKUP_MAX_AGE=$((48 * HOUR))
 readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
 
-# This runs every minute, so it avoids jq and the etcd tools: bundled ones would have to be checksummed each time.
+# watch.sh runs every minute, so it avoids jq and the etcd tools, whose bundled copies would need a checksum test each
+# time.
 main() {
   case "$*" in
     '' | --watch-line | --metrics) ;;
@@ -55,15 +56,15 @@ main() {
   check_membership
   check_storage
   check_recovery
-  check_holds
-  check_closed_nodes
+  check_blocked_promotions
+  check_nodes_closed_to_clients
   check_etcd_certificates
   check_backup
   check_off_host_copy
   check_rehearsal
-  check_exposure
-  check_obstacles
-  check_node_pins 'plan-recovery/stack.yaml'
+  check_host_failure_tolerance
+  check_node_rebuild_blockers
+  check_stack_node_constraints 'plan-recovery/stack.yaml'
   if [[ "$*" == '--metrics' ]]; then
     print_metrics
   else
@@ -91,7 +92,7 @@ exit_unknown() {
   exit "${UNKNOWN}"
 }
 
-add_result() {
+add_check_result() {
   local status="$1" message="$2"
   MESSAGES[status]+="${message}; "
 }
@@ -108,13 +109,13 @@ add_metric() {
 }
 
 # Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
-add_flag() {
+add_boolean_metric() {
   local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
   if [[ "${value}" == "${expected}" ]]; then
     add_metric "${metric}" 1 "${help}"
   else
     add_metric "${metric}" 0 "${help}"
-    add_result "${WARNING}" "${warning}"
+    add_check_result "${WARNING}" "${warning}"
   fi
 }
 
@@ -188,17 +189,17 @@ check_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
   if ! expiry=$(get_earliest_expiry "$@"); then
-    add_result "${UNKNOWN}" "could not read an ${kind} certificate"
+    add_check_result "${UNKNOWN}" "could not read an ${kind} certificate"
     return
   fi
   days=$(((expiry - NOW) / DAY))
   add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
   PERFORMANCE_DATA+=" ${metric}_days=${days}"
   if ((expiry <= NOW)); then
-    add_result "${CRITICAL}" "an ${kind} certificate has expired"
+    add_check_result "${CRITICAL}" "an ${kind} certificate has expired"
   else
     remaining=$(format_count "${days}" day)
-    add_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
+    add_check_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
   fi
 }
 
@@ -206,7 +207,7 @@ check_etcd_certificates() {
   check_expiry etcd certificate certificates/*.crt
 }
 
-# Prints a field of a status file that a backup or a rehearsal has written.
+# Prints a field of a status file in plan-recovery/, where backups and test restores record their last result.
 get_status_field() {
   local file="plan-recovery/$1" field="$2" key value
   if [[ ! -r "${file}" ]]; then return 1; fi
@@ -224,10 +225,10 @@ get_status_field() {
 check_age() {
   local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
   if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
-    add_result "${WARNING}" "no ${subject} found"
+    add_check_result "${WARNING}" "no ${subject} found"
     return
   elif ((timestamp > NOW + 300)); then
-    add_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
+    add_check_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
     return
   fi
   age=$((NOW - timestamp))
@@ -238,13 +239,13 @@ check_age() {
   fi
   add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
   PERFORMANCE_DATA+=" ${metric}_age=${age}s"
-  add_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
+  add_check_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
 }
 
 check_backup() {
   local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
-  if ! is_responding plan-recovery/snapshots; then
-    add_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
+  if ! is_file_system_responding plan-recovery/snapshots; then
+    add_check_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
     return
   elif file=$(get_status_field backup file); then
     if [[ -f "${file}" ]]; then
@@ -262,7 +263,7 @@ check_backup() {
     problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
   fi
   if [[ -n "${file}" ]]; then
-    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+    add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
       "${problem}"
   fi
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
@@ -275,38 +276,38 @@ check_off_host_copy() {
   if timestamp=$(get_status_field off-host-copy time); then
     check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
   else
-    add_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
+    add_check_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
   fi
 }
 
-# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not lifted.
-list_hold_files() {
+# Prints DATABASE:NODE for each database node on which a recovery on this host still blocks the promotion of a primary.
+list_blocked_promotions() {
   local file
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
   done
 }
 
-check_holds() {
+check_blocked_promotions() {
   local listing
   local -a holds
-  listing=$(list_hold_files)
+  listing=$(list_blocked_promotions)
   mapfile -t holds < <(printf '%s' "${listing}")
   add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
   if ((${#holds[@]} > 0)); then
-    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
+    add_check_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
   fi
 }
 
-# Warns about an unfinished recovery. Until it is finished, servers may be missing, or may be kept from starting with
-# their old data only by their gates.
+# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster, or may still have
+# old etcd data and only be blocked from starting.
 check_recovery() {
   local directory state='none' unfinished=0
-  directory=$(get_current_run plan-recovery)
+  directory=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
   if is_one_of "${state}" begun restored started cleared rolling-back; then
     unfinished=1
-    add_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
+    add_check_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
   fi
   add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
 }
@@ -320,14 +321,14 @@ list_closed_nodes() {
   done
 }
 
-check_closed_nodes() {
+check_nodes_closed_to_clients() {
   local listing
   local -a nodes
   listing=$(list_closed_nodes)
   mapfile -t nodes < <(printf '%s' "${listing}")
   add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
   if ((${#nodes[@]} > 0)); then
-    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless it is running, run bash recover.sh on ${HOST}"
+    add_check_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless a recovery script is running, run bash recover.sh on ${HOST}"
   fi
 }
 
@@ -337,7 +338,7 @@ check_rehearsal() {
   check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
   if [[ -z "${timestamp}" ]]; then return 0; fi
   result=$(get_status_field rehearsal result)
-  add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
+  add_boolean_metric rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
   if [[ "${result}" == 'passed' ]]; then
     PERFORMANCE_DATA+=' rehearsal_passed=1'
   else
@@ -347,7 +348,7 @@ check_rehearsal() {
 
 # Warns if the stack file has a placement constraint for a Swarm node that no longer exists. Deploying that file would
 # stop the Control Plane of the replaced host, which can cost the cluster its quorum.
-check_node_pins() {
+check_stack_node_constraints() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
   if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
@@ -357,7 +358,7 @@ check_node_pins() {
     # A worker cannot list nodes, and cannot deploy a stack either.
     swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
     if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
-      add_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
+      add_check_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
     fi
     return
   fi
@@ -367,7 +368,7 @@ check_node_pins() {
   add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
   if ((${#stale[@]} > 0)); then
     if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
-    add_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+    add_check_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
 }
 
@@ -394,7 +395,7 @@ probe_health() {
 
 # Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
 # its peers count it as active for minutes after a power cut.
-probe_all_members() { ask_each "${!ENDPOINTS[*]}" probe_endpoint; }
+probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
 
 probe_endpoint() {
   local index="$1"
@@ -489,10 +490,10 @@ check_quorum() {
     PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
   fi
   if [[ "${leader}" == 0 ]]; then
-    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    add_check_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
     return
   elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
-    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    add_check_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
     return
   fi
   for name in "${VOTERS[@]}"; do
@@ -504,17 +505,17 @@ check_quorum() {
   add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
   PERFORMANCE_DATA+=" tolerated=${tolerated}"
   if ((tolerated > 0)); then
-    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+    add_check_result "${OK}" "${healthy} of ${voters} voters healthy"
   else
-    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+    add_check_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
   fi
 }
 
 check_membership() {
-  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
   if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
-    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+    add_check_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
   fi
 }
 
@@ -522,15 +523,15 @@ check_membership() {
 # writes.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
-  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
   if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
-    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_check_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
     add_metric etcd_alarm_active 1 "${alarm_help}"
   elif [[ "${response}" == '{"health":"true"'* ]]; then
     add_metric etcd_alarm_active 0 "${alarm_help}"
   else
-    add_result "${UNKNOWN}" 'could not read the etcd alarms'
+    add_check_result "${UNKNOWN}" 'could not read the etcd alarms'
   fi
 
   response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
@@ -538,7 +539,7 @@ check_storage() {
     $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
     END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
   if [[ -z "${response}" ]]; then
-    add_result "${UNKNOWN}" 'could not read the etcd quota'
+    add_check_result "${UNKNOWN}" 'could not read the etcd quota'
     return
   fi
   read -r size quota <<<"${response}"
@@ -547,7 +548,7 @@ check_storage() {
   add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
   PERFORMANCE_DATA+=" quota_used=${percent}%"
   if ((percent >= 80)); then
-    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
   fi
 }
 
@@ -589,7 +590,7 @@ get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
     echo started
   elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
     echo rejoined
@@ -604,19 +605,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
 # Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
 # Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
+get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -632,7 +634,7 @@ get_current_run() {
 
 # Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
+is_file_system_responding() {
   local path="$1"
   local status=0 killed=137
   timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
@@ -642,29 +644,29 @@ is_responding() {
 # ==== 21. Monitoring ==================================================================================================
 
 # == watch/exposure.sh
-# Reports what the last rehearsal has calculated: how many host failures would cost quorum, stop a database's writes or
-# destroy its last copy.
+# Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
+# from a file that the last rehearsal (the scheduled test restore) has written.
 
-check_exposure() {
+check_host_failure_tolerance() {
   local kind name read_only last_copy off_host age
-  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal warns if no rehearsal has run
   while read -r kind name read_only last_copy off_host age; do
     if [[ "${kind}" == 'database' ]]; then
-      check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
+      check_database_failure_tolerance "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
     else
       add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
     fi
   done <plan-recovery/exposure
 }
 
-check_database_exposure() {
+check_database_failure_tolerance() {
   local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
   local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
   add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
   add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
   if [[ "${off_host}" == 'no' ]]; then
     add_metric database_off_host_repository 0 "${help}" "${label}"
-    if ((last_copy <= 1)); then add_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    if ((last_copy <= 1)); then add_check_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
     return
   elif [[ "${off_host}" == 'yes' ]]; then
     add_metric database_off_host_repository 1 "${help}" "${label}"
@@ -673,18 +675,18 @@ check_database_exposure() {
     add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
   fi
   if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
-    add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
+    add_check_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
   fi
 }
 
-check_obstacles() {
+check_node_rebuild_blockers() {
   local database blocking all
   if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
   while read -r database blocking all; do
     add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
     add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
     if ((blocking > 0)); then
-      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
+      add_check_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the output of the rehearsal says why"
     fi
   done <plan-recovery/obstacles
 }
@@ -697,7 +699,7 @@ check_obstacles() {
 
 # == data-directory.sh
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -718,14 +720,14 @@ is_one_of() {
   return 1
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"
