@@ -97,8 +97,8 @@ test('a new node stays closed until it is verified, and its services wait for th
   });
   expect(() => read('plan-recovery/closed/db1')).toThrow('ENOENT');
   const flushes = cluster.commands.filter((command) => command.includes('sync -f'));
-  // After each update, in addition to any flush while the node is being copied.
-  expect(flushes.length).toBeGreaterThanOrEqual(2 * cluster.database.instances.length);
+  // Each update is followed by a flush: of the two sources before the copy, and then twice of all three nodes.
+  expect(flushes).toHaveLength(2 + 3 + 3);
   expectExit(await reAdd(), 0, 'Already done');
   expect(cluster.changes).toEqual([update, opening]);
 });

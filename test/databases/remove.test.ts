@@ -469,7 +469,9 @@ test('with systemd, the local psql runs the query', async () => {
   const { cluster, run } = await loseHost2('systemd');
   storeCertificates(cluster);
   expectExit(await run('remove-host-2'), 3);
-  expect(cluster.commands.filter((command) => !command.startsWith('etcdctl'))).toEqual([
+  const queries = cluster.commands.filter((command) => !command.startsWith('etcdctl'));
+  // The instances are asked in parallel, so either may be first.
+  expect([...queries.slice(0, 2).sort(), ...queries.slice(2).sort()]).toEqual([
     expect.stringMatching(/^psql .*-n1-.*obstacles/su),
     expect.stringMatching(/^psql .*-n3-.*obstacles/su),
     expect.stringMatching(/^psql .*-n1-/u),

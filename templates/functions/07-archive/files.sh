@@ -7,16 +7,16 @@ use_archive_files() { ARCHIVE_DIR="$1"; }
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
 # Makes the later checks ignore this machine's files and use only the archive's, as a new machine would have to.
-simulate_new_machine() { NEW_MACHINE='yes'; }
+rehearse_as_new_machine() { NEW_MACHINE='yes'; }
 
-is_simulating_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
+is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
 # Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
 # has it.
 find_file_locally_or_in_backup() {
   local path="$1"
   local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_simulating_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+  if ! is_rehearsing_as_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
     printf '%s\n' "${path}"
   elif [[ -e "${archived}" ]]; then
     printf '%s\n' "${archived}"
@@ -28,7 +28,7 @@ find_file_locally_or_in_backup() {
 require_file() {
   local path="$1" user="$2"
   if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
-  if is_simulating_new_machine; then
+  if is_rehearsing_as_new_machine; then
     die 78 "the backup does not contain ${path}, which ${user} needs" \
       'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
   fi

@@ -22,9 +22,9 @@ restart_stale_clients() {
 
 # Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
 # host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
-# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
-# that joined as a new host, because that server has never seen the old cluster. If all other servers are new, it skips
-# this host too.
+# restarted under any policy, because Swarm cannot remove a mount without a restart.
+# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster. It
+# skips this host too if all other servers are new, because then no server from the old cluster has rejoined.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay

@@ -5,7 +5,7 @@ require_deployable_stack() {
   local file="$1"
   local fix stack services paths path environment
   fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
-  if is_simulating_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
+  if is_rehearsing_as_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
   if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
@@ -50,7 +50,7 @@ require_stack_external_resources() {
   objects=$(list_stack_external_resources "${stack}")
   while read -r kind name; do
     if [[ -z "${kind}" ]]; then continue; fi
-    if is_simulating_new_machine || ! has_swarm_object "${kind}" "${name}"; then
+    if is_rehearsing_as_new_machine || ! has_swarm_object "${kind}" "${name}"; then
       die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
         "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
     fi
@@ -114,7 +114,7 @@ require_stack_image() {
   fi
 
   local_image=$(find_local_image "${image}")
-  if { ! is_simulating_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"

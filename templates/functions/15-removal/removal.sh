@@ -13,7 +13,7 @@ require_hosts_down() {
   local hosts="$1"
   local host closed fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   # Probing a host that is powered off takes a full timeout, so all hosts are probed in parallel.
-  closed=$(query_each_in_parallel "${hosts//,/ }" name_if_ports_closed) || return
+  closed=$(query_each_in_parallel "${hosts//,/ }" print_host_if_ports_closed) || return
   for host in ${hosts//,/ }; do
     if ! is_listed "${host}" "${closed}"; then
       if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
@@ -29,7 +29,7 @@ require_hosts_down() {
   done
 }
 
-name_if_ports_closed() {
+print_host_if_ports_closed() {
   local host="$1"
   probe_lost_host "${host}" | sed -n "s/^closed\$/${host}/p"
 }

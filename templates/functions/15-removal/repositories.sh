@@ -12,7 +12,7 @@ require_reachable_repository() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local unreachable count
   local -a places
-  unreachable=$(list_unreachable_repositories "${database}" "${directory}/request.json")
+  unreachable=$(list_unreachable_backup_repositories "${database}" "${directory}/request.json")
   count=$(jq '.spec as $spec | [$spec.nodes[] | (.backup_config // $spec.backup_config).repositories | length] | max' \
     "${directory}/request.json")
   mapfile -t places <<<"${unreachable}"
@@ -25,7 +25,7 @@ require_reachable_repository() {
 # Prints the number and the location of each backup repository that all nodes share and that this host cannot reach.
 # Only the directory or the TCP port is tested, because pgBackRest itself runs inside an instance. A repository that
 # this host does not use is skipped, because only the database's own hosts need to reach it.
-list_unreachable_repositories() {
+list_unreachable_backup_repositories() {
   local database="$1" request_file="$2"
   local request places number place
   request=$(<"${request_file}")

@@ -50,7 +50,7 @@ plan_restore_attempts() {
     die 78 "database ${database} cannot be restored: ${problem}" \
       'install the same version on all of its hosts, restart their Control Planes, then run this script again'
   fi
-  unreachable=$(list_unreachable_repositories "${database}" "${directory}/revised.json")
+  unreachable=$(list_unreachable_backup_repositories "${database}" "${directory}/revised.json")
   jq_list_restore_attempts -c --arg node "${node}" --arg unreachable "${unreachable}" "${directory}/revised.json" \
     >"${directory}/attempts.json"
 }

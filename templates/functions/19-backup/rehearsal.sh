@@ -67,7 +67,7 @@ verify_backup_is_recoverable() {
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
   SOURCE='backup' CREDENTIALS_DIR=''
-  simulate_new_machine
+  rehearse_as_new_machine
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do

@@ -58,6 +58,7 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
   -- A replicated delete can arrive before the repair inserts its row. It then has no effect, and the row stays.
+  -- find-unapproved.sql recognizes this case by the text of its reason.
   UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair' FROM states WHERE is_repaired
   UNION ALL SELECT name, key, node, at, hash, max(copies) - sum(copies), 'applied twice'
   FROM readings JOIN tables USING (name) JOIN nodes USING (node) WHERE NOT has_key AND origin <> id AND at > '-infinity'

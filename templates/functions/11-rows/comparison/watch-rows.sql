@@ -42,9 +42,9 @@ CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key te
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
     AND min(at) FILTER (WHERE is_later) > max(at) FILTER (WHERE NOT is_later) $$;
 
--- Rereads the rows that applications keep writing, until they are equal on all nodes or 15 s have passed. A wrong
--- delta-apply value can look right while a change of the same amount is still replicating, so such a row counts as
--- equal only if no change to it was in flight.
+-- Rereads the rows that applications keep writing, until they are equal on all nodes or 15 s have passed. For a
+-- delta-apply column, such as a balance, Spock replicates the amount that was added. A wrong balance can look right
+-- while the same amount is still replicating, so such a row counts as equal only if no change to it was in flight.
 CREATE FUNCTION pg_temp.watch_busy_rows() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + interval '15 s'; horizon timestamptz;
 BEGIN
