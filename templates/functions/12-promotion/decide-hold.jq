@@ -36,14 +36,16 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($chosen != null or ($node.database | is_named)) as $is_forced
 
 # $answered has the instances that have answered and whose WAL position can be compared, most advanced first.
-# $others has all the other instances.
+# $others has all the other instances. Among those, $starting should answer soon, and $replaying are the starting ones
+# that are still applying WAL. $absent will not answer until their hosts return, and still have to be waited for.
+# $returning are all whose host is not destroyed.
 | ($instances | map(select(is_comparable))
   | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
 | ($instances - $answered) as $others
 | ($others | map(select(is_destroyed | not))) as $returning
 | ($others | map(select(is_expected and $chosen.state == null))) as $starting
 | ($starting | map(select(.state))) as $replaying
-| ($others | map(select(is_expected or $is_forced or is_destroyed | not))) as $absent
+| ($others | map(select((is_expected or $is_forced or is_destroyed) | not))) as $absent
 
 # As in an ordinary Patroni failover, a fenced primary is not waited for if a surviving instance has all the WAL
 # that the primary had reported to etcd.

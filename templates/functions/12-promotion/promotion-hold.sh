@@ -8,8 +8,8 @@
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Blocks promotions in each node with replicas whose restored Patroni leader key may be out of date. The key is trusted
-# only if the primary's host is still running, and the restored data is current. The data is current if this host's etcd
-# was running when quorum was lost.
+# only if the primary's host is still running, and the restored data is current. The data counts as current if this
+# host's etcd was running when quorum was lost, and the operator has ruled out a network partition.
 block_unsafe_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_nodes_with_replicas)
@@ -39,7 +39,8 @@ has_host_kept_running() {
 }
 
 # Prints the fenced servers, and the client hosts whose machine does not answer. A client host needs no fencing, because
-# Patroni demotes a primary with replicas when it loses contact with etcd.
+# Patroni demotes a primary with replicas when it loses contact with etcd. The Control Plane enables Patroni's failsafe
+# mode, which would prevent that, only for nodes without replicas.
 list_lost_hosts() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -57,9 +58,9 @@ record_restored_leaders() {
 }
 
 # Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
-# fenced hosts, because a later promotion need not wait for those, as in an ordinary failover. If Patroni is paused, no
-# host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm that the primary is
-# gone.
+# hosts from list_lost_hosts as fenced, because a later promotion need not wait for those, as in an ordinary failover.
+# If Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can
+# confirm that the primary is gone.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -91,7 +92,8 @@ write_promotion_hold_file() {
 }
 
 # Promotes an instance of a held node, by writing the instance's name to Patroni's leader key. The etcd transaction
-# changes nothing if a script on another host has just promoted an instance of that node.
+# changes nothing if a script on another host has just promoted an instance of that node. The caller does not need to
+# know: it goes on to read the leader key, and prepares whichever instance that names.
 set_patroni_leader_key() {
   local scope="$1" instance="$2"
   # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)

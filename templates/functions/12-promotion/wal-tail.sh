@@ -25,6 +25,8 @@ probe_diverged_commits() {
       echo possible && return
     fi
   done
+  # Without a position, the recovery has promoted nothing, and an instance that was never promoted has no commits of its
+  # own.
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
 }
 
