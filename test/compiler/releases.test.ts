@@ -266,7 +266,7 @@ describe.each([
 
   test('diff --json names changed functions, in the runtime and across releases', async () => {
     const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
-    const laterName = commit === 'ddcce66' ? 'create_recovery_dir' : expect.any(String);
+    const laterName = commit === 'ddcce66' ? 'require_stoppable_service' : expect.any(String);
     const changedSince = hasRuntime ? laterName : 'main';
     for (const [other, name] of [
       [edited, 'main'],
@@ -321,7 +321,7 @@ test('a reviewed bundle with client hosts stays reviewed, unless it is edited', 
   const [moved, misdirected] = ['04-start-on-host-1.sh', 'if-needed/03-remove-host-4-on-host-1.sh'];
   edit(directory, moved, (text) => text.replace('10.0.0.4', '10.0.0.5'));
   edit(directory, misdirected, (text) =>
-    text.replace("remove_host_from_cluster 'host-4'", "remove_host_from_cluster 'host-5'"),
+    text.replace("remove_host_entry 'host-4'", "remove_host_entry 'host-5'"),
   );
   const edited = await reviewBundle(directory, digests);
   expect(edited.result?.fresh?.flatMap(({ scripts }) => scripts)).toEqual([moved, misdirected]);
