@@ -126,6 +126,6 @@ def read_facts:
       holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
-      # The Swarm and systemd probes print lines of the form "evidence JSON". Merge those objects into the report.
+      # The orchestrator's probes print lines of the form "evidence JSON". Merge those objects into the report.
       extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))
     };

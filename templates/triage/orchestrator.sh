@@ -1,4 +1,4 @@
-# The Swarm and systemd checks of triage.sh. A bundle includes only the checks for the one that its cluster uses.
+# The checks of triage.sh that depend on the orchestrator. A bundle includes only those that its cluster needs.
 
 # Checks that the Swarm works on this machine, and otherwise says whether phase 1 can revive it. A revival requires that
 # this machine is still a manager, that the Swarm is not locked, and that the manager is running.

@@ -63,7 +63,7 @@ report_lost_hosts_still_up() {
 find_evidence_host_is_up() {
   local host="$1"
   local address url
-  if describe_if_swarm_node_ready "${host}"; then return; fi
+  if describe_if_node_ready "${host}"; then return; fi
   for address in ${ADDRESSES_OF["${host}"]:-} ${FORMER_ADDRESS_OF["${host}"]:-}; do
     url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
     if is_machine_answering "${url}"; then

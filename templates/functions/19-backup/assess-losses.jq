@@ -1,4 +1,4 @@
-# Computes how many more host failures a database, etcd or the Swarm can take, given the hosts that are $down and
+# Computes how many more host failures a database, etcd or the orchestrator can take, given the hosts that are $down and
 # the $voters. Adds two fields to the input: readOnly, the smallest set of failures that stops all writes, and
 # lastCopy, the smallest set that destroys the last copy of the data.
 # A database is read-only once none of its nodes has a primary. Without etcd, a node with a single instance keeps

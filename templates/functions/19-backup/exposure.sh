@@ -10,7 +10,7 @@ report_failure_impact() {
   jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
 }
 
-# Prints a JSON object that describes the fault tolerance of etcd, of the Swarm if there is one, and of each database.
+# Prints a JSON object that describes the fault tolerance of etcd, of the orchestrator and of each database.
 # Besides kind and name, it has readOnly and lastCopy (the fewest host failures that stop writes or destroy the last
 # copy, as a count and in words), offHost (whether there is an off-host backup: yes, no or unknown), and the age of the
 # newest backup.
@@ -22,7 +22,7 @@ list_failure_impact() {
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
   voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
   describe_quorum_backup_status 'etcd' | assess_tolerable_failures "${down}" "${voters}"
-  assess_swarm_fault_tolerance "${down}" "${hosts}"
+  assess_orchestrator_tolerance "${down}" "${hosts}"
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" == /databases/* ]]; then
       describe_database "${key##*/}" | assess_tolerable_failures "${down}" "${voters}"
@@ -35,8 +35,8 @@ assess_tolerable_failures() {
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
-# Prints the row for etcd or the Swarm in the fault tolerance table, as JSON. The backup that it reports is the last
-# archive that this host has copied off the host.
+# Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. The backup that it reports is the
+# last archive that this host has copied off the host.
 describe_quorum_backup_status() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'

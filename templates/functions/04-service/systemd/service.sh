@@ -107,8 +107,8 @@ require_no_service_error() {
 
 stop_service_for_rollback() { stop_service; }
 
-# Always prints `silent` (state unknown). On Swarm, this function detects that the recovery has stopped another host's
-# Control Plane. On systemd, the scripts can neither stop nor query a service on another host.
+# Always prints `silent` (state unknown), because with systemd the scripts can neither stop nor query the Control Plane
+# on another host.
 probe_remote_service() { echo silent; }
 
 # Writes the file plan-recovery/in-progress, which shows an operator who logs in here that a recovery is in progress.
@@ -120,4 +120,4 @@ flag_recovery_in_progress() {
 clear_recovery_in_progress() { run rm -f -- plan-recovery/in-progress; }
 
 # Always fails, because systemd cannot tell whether another machine is up.
-describe_if_swarm_node_ready() { false; }
+describe_if_node_ready() { false; }

@@ -162,7 +162,7 @@ require_recoverable_swarm() {
 
 # Prints the Swarm's row in the fault tolerance table (see list_failure_impact), given the API's list of hosts. A
 # manager that is not a Control Plane host is shown by its address.
-assess_swarm_fault_tolerance() {
+assess_orchestrator_tolerance() {
   local down="$1" hosts="$2"
   local managers
   managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager

@@ -29,8 +29,8 @@ require_service_in_backup() {
   if [[ ! -s "${directory}/files${CONFIG_FILE}" ]]; then fail_rehearsal "does not contain ${CONFIG_FILE}"; fi
 }
 
-# Prints nothing, because unlike Swarm, systemd has no quorum that host failures could cost.
-assess_swarm_fault_tolerance() { :; }
+# Prints nothing, because systemd has no quorum that host failures could cost.
+assess_orchestrator_tolerance() { :; }
 
 # Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
 # file is next to Patroni's. The command runs as the owner of that file, because other users may have no access to the
