@@ -187,7 +187,7 @@ finish_recovery() {
   prepare_machine 06-reattach-on-host-3.sh
   run_script "${three}/06-reattach-on-host-3.sh" --apply "${OPTIONS_FOR[@]}"
   assert_failure
-  assert_output --partial 'the subscription of n2 has not been moved'
+  assert_output --partial 'the subscription of n2 has not been repositioned'
   refute [ -e "${WORLD}/moved" ]
 }
 
