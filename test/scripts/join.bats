@@ -11,6 +11,17 @@ load case
   refused 78 'the cluster still has a host entry for host-4' guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh
 }
 
+@test "a decision that an interrupted removal has left is ended by its rerun, or by the replacement" {
+  local record script
+  world_before "${join}"
+  record="${WORLD}/state/keys/$(get_state current)/plan-recovery%incident"
+  for script in "${remove}" "${join}"; do
+    echo 'open host-2=replace' >"${record}"
+    applied "${script}"
+    assert_equal "$(<"${record}")" open
+  done
+}
+
 @test "a failed join is reported, and can be repeated" {
   world_before "${join}"
   fault 'curl */join-token' hang '' 1

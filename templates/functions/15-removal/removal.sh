@@ -70,12 +70,16 @@ probe_lost_host() {
   echo "${listening:-closed}"
 }
 
+# An interrupted removal is not done until the operator's decision to give the host up has been deleted too.
 exit_if_host_removed() {
   local host="$1"
-  local state members
+  local state members record
   state=$(probe_host_entry "${host}")
   members=$(get_etcd_members_of_host "${host}")
-  if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
+  if [[ "${state}" != 'absent' || -n "${members}" ]]; then return 0; fi
+  record=$(get_recovery_status_from_etcd)
+  load_lost_host_decisions "${record}"
+  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then exit_already_done; fi
 }
 
 # Filters a comma-separated list of hosts that the operator has declared lost, and omits any that the API lists as up. A

@@ -27,6 +27,10 @@ const stateWithValue =
 const leftovers =
   /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/old-logins$|\/restarted\.|\/new\/member\//u;
 
+/** The Control Plane treats this file as missing. A second attempt to join sets the first attempt's copy aside. */
+const isPlaceholder = (file: string) =>
+  file.endsWith('/generated.config.json') && readFileSync(file, 'utf8') === '{}\n';
+
 function listState(world: string): readonly string[] {
   return ['state', 'disk']
     .flatMap((folder) => readdirSync(join(world, folder), { recursive: true, withFileTypes: true }))
@@ -37,6 +41,7 @@ function listState(world: string): readonly string[] {
         const lines = readFileSync(join(world, path), 'utf8').trim().split('\n');
         return lines.filter(Boolean).map((line) => `${path}: ${line}`);
       }
+      if (isPlaceholder(join(world, path))) return [];
       return /^(disk|state\/instance)\//u.test(path) && !leftovers.test(path) ? path : [];
     });
 }
