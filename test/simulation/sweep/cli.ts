@@ -50,6 +50,12 @@ const fatalSites = new Set<string>();
 const failedSites = new Set<string>();
 let runs = 0;
 
+async function runTwice(world: World, start: Start): Promise<Outcome> {
+  restoreWorld(start);
+  const results = [await runStart(world, start), await runStart(world, start)];
+  return describeOutcome(worldDirectory, results);
+}
+
 /** `reruns` has the states of the world from which a rerun is known to finish. */
 async function strike(
   world: World,
@@ -76,7 +82,10 @@ async function strike(
       results.push(await runStart(world, getPromotion(start)));
     results.push(rerun);
     results.forEach(checkInvariants);
-    checkRerun(usual, describeOutcome(worldDirectory, results));
+    const ending = describeOutcome(worldDirectory, results);
+    // A second recover.sh may go on to work that the first has left for its next run, with or without a fault.
+    const mayGoOn = /recover\.sh/u.test(start.title) && !isSameResult(usual, ending);
+    checkRerun(ending, mayGoOn ? [usual, await runTwice(world, start)] : [usual]);
     reruns.add(state);
   } catch (error) {
     if (!(error instanceof Finding)) throw error;

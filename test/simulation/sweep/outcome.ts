@@ -118,8 +118,9 @@ export function checkAdmission(usual: Outcome, struck: Outcome): void {
   }
 }
 
-/** Requires that a rerun has ended where the run without a fault does. */
-export function checkRerun(usual: Outcome, rerun: Outcome): void {
+/** Requires that a rerun has ended where a run without a fault does. `usuals` are those endings, the usual one first. */
+export function checkRerun(rerun: Outcome, usuals: readonly [Outcome, ...Outcome[]]): void {
+  const usual = usuals.find(({ facts }) => facts.join() === rerun.facts.join()) ?? usuals[0];
   const differences = listDifferences(usual.facts, rerun.facts);
   if (rerun.status !== usual.status) throw new Finding(`the rerun exits with ${rerun.status}`);
   if (differences.length > 0)
