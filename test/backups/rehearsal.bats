@@ -57,7 +57,7 @@ fails() {
   fails 78 'etcd does not start on the restored data'
   assert [ -e "${DATA}/plan-recovery/rehearsing/etcd.log" ]
   rm "${WORK}/api/v1/databases"
-  fails 75 'does not list the databases'
+  fails 75 'could not read the list of databases'
   echo ENCRYPTED >"${WORK}/swarm/certificates/swarm-node.key"
   fails 78 autolocked
   wrap curl 'real "$@" | sed s/host-1/host-9/'

@@ -14,9 +14,9 @@ get_inventory_with_new_addresses() {
 }
 
 is_inventory_update_unsaved() {
-  local corrected
+  local corrected file='plan-recovery/inventory.json'
   corrected=$(get_inventory_with_new_addresses) || abort
-  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
+  [[ -n "${corrected}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${corrected}" ]]
 }
 
 save_inventory_with_new_addresses() {

@@ -31,14 +31,14 @@ require_deployable_stack() {
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
+  local rejection='yaml|must |not allowed|not match|is required|unsupported|forbidden|invalid|non-string|decoding|interpolat'
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
   deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
-  report_unexpected_outcome "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
+  report_unexpected_outcome "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 

@@ -125,7 +125,7 @@ verify_off_host_copy() {
     warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Check it regularly by downloading ${name} with credentials that can read"
   elif [[ ! -e "${fetched}/${name}" ]]; then
     fail_rehearsal "has no copy that can be read back from ${target}"
-  elif ! cmp -s -- "${sent}" "${fetched}/${name}"; then
+  elif ! is_successful '^1 .*(differ|eof on)' cmp -- "${sent}" "${fetched}/${name}"; then
     fail_rehearsal "differs from its copy in ${target}"
   fi
 }
@@ -142,8 +142,12 @@ is_write_only_target() {
 # test cannot make this check.
 verify_backup_decryption_key() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
-  if ! decode_backup 'age' <"${encrypted}" 2>/dev/null | cmp -s -- - "${BACKUP_FILE}"; then
+  local error status=0
+  error=$(decode_backup 'age' <"${encrypted}" 2>&1 >/dev/null) || status=$?
+  has_decoder_expected_outcome "${status}" "${error}" || report_program_failure 'age' "${status}" "${error}"
+  if ((status != 0)); then
     die 78 "the key in ${OPTIONS[--identity]} does not decrypt ${encrypted}" \
       'find the key that matches before.recipients, or add the public half of this key to before.recipients and compile again'
   fi
+  decode_backup 'age' <"${encrypted}" | run cmp -- - "${BACKUP_FILE}"
 }

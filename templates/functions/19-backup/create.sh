@@ -50,7 +50,7 @@ require_backup_disk() {
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
   exec {BACKUP_LOCK_FD}<plan-recovery
-  if ! flock --nonblock "${BACKUP_LOCK_FD}"; then
+  if ! take_lock 0 "${BACKUP_LOCK_FD}"; then
     die 75 'another backup or rehearsal is running on this machine' 'wait for it, then run this script again'
   fi
 }

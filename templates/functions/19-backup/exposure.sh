@@ -17,7 +17,7 @@ report_failure_impact() {
 list_failure_impact() {
   local hosts down voters key
   if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
-    die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
+    die 75 "could not read the list of hosts from the API at ${API_URL}" 'run this script again'
   fi
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
   voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
@@ -56,7 +56,7 @@ describe_database() {
   local entry repository age='none'
   if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
     | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
-    warn "database ${database} is missing from the table, because the API at ${API_URL} does not describe it"
+    warn "database ${database} is missing from the table, because its description could not be read from the API at ${API_URL}"
     return
   fi
   repository=$(find_off_host_repository "${entry}")

@@ -35,7 +35,7 @@ remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapsh
 require_known_voters() {
   local voters voter
   if ! voters=$(get_known_voters "${PEER_URL}"); then
-    die 75 "${PEER_URL} does not list the etcd members" \
+    die 75 "could not read the list of etcd members from ${PEER_URL}" \
       'check the peer port in the inventory, then run this script again'
   fi
   for voter in ${voters//,/ }; do
@@ -51,8 +51,8 @@ load_host_and_database_keys() {
   LIVE_KEYS=''
   for kind in hosts databases; do
     if ! LIVE_KEYS+=" $(api_request 15 -f "${API_URL}/v1/${kind}" \
-      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"' 2>/dev/null)"; then
-      die 75 "the API at ${API_URL} does not list the ${kind}" \
+      | jq -nr --arg kind "${kind}" 'input | .[$kind] // [] | "/\($kind)/\(.[].id)"')"; then
+      die 75 "could not read the list of ${kind} from the API at ${API_URL}" \
         'run triage.sh; once the cluster is healthy, run this script again'
     fi
   done
@@ -90,7 +90,7 @@ restore_backup_to_temporary_etcd() {
   run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
   # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
   restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
-  if ! flock --timeout 10 "${LOCK_FD}"; then # a running recovery would need the same ports
+  if ! take_lock 10 "${LOCK_FD}"; then # a running recovery would need the same ports
     die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
   fi
   # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
