@@ -126,7 +126,7 @@ load case
 @test "an incomplete backup is saved but fails, and never displaces the last complete one" {
   back_up
   echo down >"${WORK}/swarm/role"
-  back_up 1 'Docker cannot inspect its container'
+  back_up 1 'could not be listed from its container'
   echo manager >"${WORK}/swarm/role"
   rm "${WORK}/site/app.env"
   back_up 1 "Missing: ${WORK}/site/app.env"

@@ -4,13 +4,14 @@
 # piped from etcd to openssl, so that it is never written to a file.
 reissue_certificate() {
   local path="$1"
-  local names serial
+  local names serial error
   names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
-    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
-    die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
+  : >"${SCRATCH}/request"
+  error=$(get_openssl_output x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request")
+  if [[ ! -s "${SCRATCH}/request" ]]; then
+    die 75 "could not make a signing request from ${path}.crt and its key: ${error}" \
       'restore both files from a backup, then run this script again'
   fi
   serial=$(openssl rand -hex 15)

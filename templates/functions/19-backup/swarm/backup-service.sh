@@ -87,7 +87,7 @@ collect_service_files() {
   local listing
   local -a paths
   if ! listing=$(list_service_files 2>/dev/null); then
-    record_missing_backup_item "the files that ${SERVICE} uses (Docker cannot inspect its container)"
+    record_missing_backup_item "the files that ${SERVICE} uses (they could not be listed from its container)"
   fi
   mapfile -t paths <<<"${listing}"
   copy_files_into_backup "${directory}" "${paths[@]}"

@@ -19,7 +19,9 @@ collect_service_files() {
   local directory="$1"
   local listing
   local -a paths
-  if ! listing=$(list_service_files 2>/dev/null); then record_missing_backup_item "the files that ${CONFIG_FILE} names"; fi
+  if ! listing=$(list_service_files 2>/dev/null); then
+    record_missing_backup_item "the files that ${CONFIG_FILE} names (they could not be listed)"
+  fi
   mapfile -t paths <<<"${listing}"
   copy_files_into_backup "${directory}" "${paths[@]}"
 }
