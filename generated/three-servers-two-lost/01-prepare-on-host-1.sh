@@ -3024,14 +3024,14 @@ is_certificate_outdated() {
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
-is_simulating_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
+is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
 # Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
 # has it.
 find_file_locally_or_in_backup() {
   local path="$1"
   local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_simulating_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+  if ! is_rehearsing_as_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
     printf '%s\n' "${path}"
   elif [[ -e "${archived}" ]]; then
     printf '%s\n' "${archived}"
@@ -3043,7 +3043,7 @@ find_file_locally_or_in_backup() {
 require_file() {
   local path="$1" user="$2"
   if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
-  if is_simulating_new_machine; then
+  if is_rehearsing_as_new_machine; then
     die 78 "the backup does not contain ${path}, which ${user} needs" \
       'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
   fi
@@ -4437,7 +4437,7 @@ require_deployable_stack() {
   local file="$1"
   local fix stack services paths path environment
   fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
-  if is_simulating_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
+  if is_rehearsing_as_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
   if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
@@ -4463,14 +4463,14 @@ require_deployable_stack() {
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
+  local rejection='yaml|must |not allowed|not match|is required|unsupported|forbidden|invalid|non-string|decoding|interpolat'
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
   deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
-  report_unexpected_outcome "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
+  report_unexpected_outcome "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
@@ -4482,7 +4482,7 @@ require_stack_external_resources() {
   objects=$(list_stack_external_resources "${stack}")
   while read -r kind name; do
     if [[ -z "${kind}" ]]; then continue; fi
-    if is_simulating_new_machine || ! has_swarm_object "${kind}" "${name}"; then
+    if is_rehearsing_as_new_machine || ! has_swarm_object "${kind}" "${name}"; then
       die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
         "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
     fi
@@ -4546,7 +4546,7 @@ require_stack_image() {
   fi
 
   local_image=$(find_local_image "${image}")
-  if { ! is_simulating_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
@@ -4792,7 +4792,7 @@ get_checksums() {
 #   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == consequences.sh
-# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
 # confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
 # stops if it finds one that the operator has not confirmed.
 
@@ -5030,8 +5030,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
-# failure.
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -5314,7 +5314,8 @@ parse_options() {
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
   case "${placeholder}" in
     *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
@@ -5326,12 +5327,12 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
   if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
   fi
   OPTIONS["${flag}"]="${value}"
 }

@@ -437,8 +437,8 @@ get_etcd_key_prefix() {
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Blocks promotions in each node with replicas whose restored Patroni leader key may be out of date. The key is trusted
-# only if the primary's host is still running, and the restored data is current. The data is current if this host's etcd
-# was running when quorum was lost.
+# only if the primary's host is still running, and the restored data is current. The data counts as current if this
+# host's etcd was running when quorum was lost, and the operator has ruled out a network partition.
 block_unsafe_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_nodes_with_replicas)
@@ -468,7 +468,8 @@ has_host_kept_running() {
 }
 
 # Prints the fenced servers, and the client hosts whose machine does not answer. A client host needs no fencing, because
-# Patroni demotes a primary with replicas when it loses contact with etcd.
+# Patroni demotes a primary with replicas when it loses contact with etcd. The Control Plane enables Patroni's failsafe
+# mode, which would prevent that, only for nodes without replicas.
 list_lost_hosts() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -486,9 +487,9 @@ record_restored_leaders() {
 }
 
 # Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
-# fenced hosts, because a later promotion need not wait for those, as in an ordinary failover. If Patroni is paused, no
-# host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm that the primary is
-# gone.
+# hosts from list_lost_hosts as fenced, because a later promotion need not wait for those, as in an ordinary failover.
+# If Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can
+# confirm that the primary is gone.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -1777,13 +1778,14 @@ jq_assess_survey() {
 # piped from etcd to openssl, so that it is never written to a file.
 reissue_certificate() {
   local path="$1"
-  local names serial
+  local names serial error
   names=$(openssl x509 -noout -ext subjectAltName -in "${path}.crt" | sed -n '2{s/IP Address/IP/g; s/ //g; p}')
   printf '%s\n' 'keyUsage=critical,digitalSignature,keyEncipherment' 'extendedKeyUsage=serverAuth,clientAuth' \
     "subjectAltName=${names},IP:${ADDRESS}" >"${SCRATCH}/extensions"
-  if ! openssl x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" \
-    -out "${SCRATCH}/request" &>"${SCRATCH}/error"; then
-    die 75 "could not make a signing request from ${path}.crt and its key: $(<"${SCRATCH}/error")" \
+  : >"${SCRATCH}/request"
+  error=$(get_openssl_output x509 -x509toreq -in "${path}.crt" -signkey "${path}.key" -out "${SCRATCH}/request")
+  if [[ ! -s "${SCRATCH}/request" ]]; then
+    die 75 "could not make a signing request from ${path}.crt and its key: ${error}" \
       'restore both files from a backup, then run this script again'
   fi
   serial=$(openssl rand -hex 15)
@@ -1878,7 +1880,7 @@ list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 #   WAIT_FACTOR
 
 # == consequences.sh
-# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
 # confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
 # stops if it finds one that the operator has not confirmed.
 
@@ -2080,8 +2082,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
-# failure.
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -2348,7 +2350,8 @@ parse_options() {
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
   case "${placeholder}" in
     *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
@@ -2360,12 +2363,12 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
   if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
   fi
   OPTIONS["${flag}"]="${value}"
 }

@@ -2711,7 +2711,7 @@ stop_child_scripts() {
 }
 
 # == consequences.sh
-# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
 # confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
 # stops if it finds one that the operator has not confirmed.
 
@@ -2925,8 +2925,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
-# failure.
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -3175,7 +3175,8 @@ parse_options() {
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
   case "${placeholder}" in
     *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
@@ -3187,12 +3188,12 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
   if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
   fi
   OPTIONS["${flag}"]="${value}"
 }

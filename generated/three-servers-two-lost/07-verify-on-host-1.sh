@@ -1111,12 +1111,12 @@ print_host_removal_advice() {
 
 # Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
 # address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the original Swarm node, a listening etcd, or an initialized API.
+# would lack: the same node in the orchestrator, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return
@@ -1932,7 +1932,7 @@ probe_node() {
 
 # If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
 # machine is up. Otherwise fails.
-describe_if_swarm_node_ready() {
+describe_if_node_ready() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
@@ -2128,9 +2128,9 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
 # host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
-# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
-# that joined as a new host, because that server has never seen the old cluster. If all other servers are new, it skips
-# this host too.
+# restarted under any policy, because Swarm cannot remove a mount without a restart.
+# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster. It
+# skips this host too if all other servers are new, because then no server from the old cluster has rejoined.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
@@ -2371,9 +2371,9 @@ get_inventory_with_new_addresses() {
 }
 
 is_inventory_update_unsaved() {
-  local corrected
+  local corrected file='plan-recovery/inventory.json'
   corrected=$(get_inventory_with_new_addresses) || abort
-  [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
+  [[ -n "${corrected}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${corrected}" ]]
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -4365,7 +4365,7 @@ add_exit_hook() {
 }
 
 # == consequences.sh
-# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
 # confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
 # stops if it finds one that the operator has not confirmed.
 
@@ -4541,8 +4541,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
-# failure.
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -4810,7 +4810,8 @@ parse_options() {
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
   case "${placeholder}" in
     *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
@@ -4822,12 +4823,12 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
   if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
   fi
   OPTIONS["${flag}"]="${value}"
 }

@@ -203,7 +203,7 @@ main() {
   require_matching_recovery_host
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
-  log_in
+  load_local_etcd_login
   REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --promote --rebuild)
   observe_cluster
   if may_be_starting && wait_for_local_control_plane; then observe_cluster; fi
@@ -247,7 +247,7 @@ require_valid_host_options() {
       die 64 "${host} cannot be reattached: it is destroyed, a client host, or has no script for that" "use --replace ${host}"
     elif is_listed "${host}" "${OPTIONS[--return]:-}" \
       && is_listed "${host}" "${OPTIONS[--also]:-},${DESTROYED_HOSTS}"; then
-      die 64 "--return names ${host}, but --also or the inventory says that it is lost" 'leave one of them out'
+      die 64 "--return names ${host}, but that host is declared lost, with --also or in the inventory" 'leave one of them out'
     elif is_listed "${host}" "${OPTIONS[--return]:-}" && is_removal_requested "${host}"; then
       die 64 "--return names ${host}, but so does --replace or --retire" 'leave one of them out'
     fi
@@ -764,7 +764,7 @@ run_pending_promotions() {
     warn 'could not tell whether a database instance here is waiting to rejoin. Install etcdctl 3.6, and run recover.sh again'
   fi
   if [[ -z "${RECORDS}" ]] || ! has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then return 0; fi
-  work=$(get_promotion_work)
+  work=$(list_local_pending_promotions)
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
   run_script "if-needed/promote-on-${HOST}.sh" promote '--promote --also'
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
@@ -812,7 +812,7 @@ run_script() {
   mark_summary_position
   start_script "${script}" "${flags}" --apply || status=$?
   if ! is_one_of "${role}" prepare restore rewrite; then
-    log_in
+    load_local_etcd_login
     observe_cluster
     if [[ -n "${OLD_CLUSTER_HOSTS}" ]]; then observe_old_cluster; fi
   fi
@@ -1114,7 +1114,7 @@ may_have_kept_quorum() {
 
 # Loads this host's etcd credentials, if it has any. This is repeated after a script has run, because the script may
 # have created or removed them.
-log_in() {
+load_local_etcd_login() {
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
 }
@@ -1189,10 +1189,10 @@ observe_old_cluster() {
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${JOINED_HOSTS}"; then outsiders+=" ${host}"; fi
   done
-  OLD_CLUSTER_HOSTS=$(query_each_in_parallel "${outsiders}" name_if_running_old_cluster | paste -sd ' ')
+  OLD_CLUSTER_HOSTS=$(query_each_in_parallel "${outsiders}" print_host_if_in_old_cluster | paste -sd ' ')
 }
 
-name_if_running_old_cluster() {
+print_host_if_in_old_cluster() {
   local host="$1"
   local has_leader voters
   if ! is_listening "${CLIENT_URL_OF["${host}"]}" 0.3; then return 0; fi
@@ -1244,7 +1244,7 @@ may_need_instances_re_added() {
     || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
 }
 
-get_promotion_work() (
+list_local_pending_promotions() (
   cd -- "${DATA_DIR_OF["${HOST}"]}" || return
   list_pending_promotions "${RECORDS}"
   list_pending_instance_cleanup "${RECORDS}"
@@ -1391,7 +1391,7 @@ interview() {
   PLAN_GUIDED='interview'
   if ! will_ask_about_hosts; then return; fi
   if is_cluster_up; then
-    lost=$(list_lost_hosts | omit_stopped_hosts)
+    lost=$(list_hosts_that_are_down | omit_stopped_hosts)
     ABSENT_VOTERS=$(list_absent_voters "${lost}")
     if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
     if [[ -n "${ABSENT_VOTERS}" ]]; then info "Quorum is intact without ${ABSENT_VOTERS}, and the API is up."; fi
@@ -1422,7 +1422,7 @@ omit_stopped_hosts() {
 
 # Prints the cluster's other hosts that are down. The API takes 30 s to mark a host as unreachable, so a server also
 # counts as down if its ports do not answer.
-list_lost_hosts() {
+list_hosts_that_are_down() {
   local host silent
   silent=$(list_unreachable_hosts)
   for host in "${HOSTS[@]}"; do
@@ -2152,12 +2152,12 @@ print_host_if_at_addresses() {
 
 # Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
 # address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the original Swarm node, a listening etcd, or an initialized API.
+# would lack: the same node in the orchestrator, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return
@@ -2414,7 +2414,7 @@ has_replacement_swarm_node() {
 
 # If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
 # machine is up. Otherwise fails.
-describe_if_swarm_node_ready() {
+describe_if_node_ready() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
@@ -3407,7 +3407,7 @@ jq_format_consequences() {
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == consequences.sh
-# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
 # confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
 # stops if it finds one that the operator has not confirmed.
 
@@ -3555,8 +3555,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program succeeded, or failed in the expected way that the pattern `no` matches. Reports any other
-# failure.
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -3789,7 +3789,8 @@ parse_options() {
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
-  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "use ${flag} ${placeholder}"; fi
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
   case "${placeholder}" in
     *FILE) # made absolute, because the script changes its working directory
       if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
@@ -3801,12 +3802,12 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
   if [[ ! "${value}" =~ ${pattern} ]]; then
-    die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
   fi
   OPTIONS["${flag}"]="${value}"
 }
