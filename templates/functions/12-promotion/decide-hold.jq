@@ -36,8 +36,8 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($chosen != null or ($node.database | is_named)) as $is_forced
 
 # $answered has the instances that have answered and whose WAL position can be compared, most advanced first.
-# $others has all the other instances. Among those, $starting should answer soon, and $replaying are the starting ones
-# that are still applying WAL. $absent will not answer until their hosts return, and still have to be waited for.
+# $others has all the other instances. Among those, $starting should answer soon, and $replaying are those
+# of them that are still applying WAL. $absent will not answer until their hosts return, and have to be waited for.
 # $returning are all whose host is not destroyed.
 | ($instances | map(select(is_comparable))
   | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered

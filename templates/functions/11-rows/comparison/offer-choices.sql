@@ -176,7 +176,7 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   -- Ask the operator to pause the writes to a table whose differing rows keep changing. That is needed if a node
   -- has been chosen as the right one, or if a newly copied node cannot accept clients until those rows are
   -- verified. Normally the other changes are applied first, because they may make the pause unnecessary. A table
-  -- with delta-apply columns (for which Spock replicates the amount added, as for a balance) does not wait for them.
+  -- with delta-apply columns (for which Spock replicates the amount added, as for a balance) does not wait.
   UPDATE questions AS q SET needs_pause = true FROM tables, request
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'
