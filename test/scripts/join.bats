@@ -163,6 +163,18 @@ clients='guide-rejoin/09-start-clients-on-host-1.sh'
   assert_not_ran '.*--image '
 }
 
+@test "a client's former Swarm node is not removed if the confirmed screen did not name that" {
+  local confirmed='OPTIONS[--apply]=yes; has_operator_confirmed_script() { :; }; exec 8<>"${SCRATCH}/summary"'
+  world_before "${clients}"
+  in_world leave_swarm host-4
+  in_world add_node host-4 worker
+  clear_journal
+  run_function "${clients}" "${confirmed}; start_client_service host-4"
+  assert_ended 75
+  assert_output --partial 'changed since you confirmed: host-4 takes the place of its former node'
+  assert_not_ran 'docker (node rm|service update)'
+}
+
 # move_new_client IMAGE moves the service of host-4, which the cluster no longer knows, to a new node.
 move_new_client() {
   set_state image "$1"

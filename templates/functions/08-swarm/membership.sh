@@ -93,12 +93,6 @@ announce_swarm_membership() {
   fi
 }
 
-announce_node_replacement() {
-  local host="$1"
-  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
-  add_irreversible_effect "removing the former node of ${host} from the Swarm"
-}
-
 # If a client host's service will be moved to a new Swarm node, adds that to the effects that the operator has to
 # confirm.
 announce_client_node_replacement() {

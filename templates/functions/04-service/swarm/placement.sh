@@ -46,6 +46,12 @@ pin_service() {
   fi
 }
 
+announce_node_replacement() {
+  local host="$1"
+  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible_effect "removing the former node of ${host} from the Swarm"
+}
+
 # Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
 # other error, the node may still exist.
 is_unknown_node() {
@@ -84,8 +90,11 @@ start_client_service() {
 # use the version tag alone. The placement constraint is changed last, because a rerun takes it as proof that the move
 # is complete.
 move_client_service() {
-  local service="$1" node="$2" host="${3:-}"
-  local image advice
+  local service="$1" node="$2" host="$3"
+  local old_node image advice
+  # The preflight checks may have missed the new node, if it has joined since or if Docker did not answer them.
+  old_node=$(get_pinned_node "${service}")
+  if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_node_replacement "${host}"; fi
   image=$(get_service_image "${service}")
   if [[ "${image}" == *@* ]] && ! is_registry_answering "${image}"; then
     if has_version_tag "${image}" && ! is_registered "${host}"; then
