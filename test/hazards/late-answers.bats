@@ -38,6 +38,14 @@ assert_sent() {
   assert_sent 1 '^docker service update .*--constraint-add'
 }
 
+@test "the gate of a lost server is not added twice" {
+  world_before "${start}"
+  fault 'docker service update*--mount-add*host-2' late '' 1
+  clear_journal
+  applied "${start}"
+  assert_sent 1 '^docker service update .*--mount-add.*host-2$'
+}
+
 @test "a backup whose second save fails still copies the first" {
   compile_variant off-host "${three}" '.before = {rsync: "vault:/backups/"}'
   WORLD_INTACT=1 build_world off-host

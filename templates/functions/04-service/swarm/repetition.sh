@@ -1,10 +1,12 @@
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
   fi
 }
