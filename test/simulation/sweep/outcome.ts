@@ -1,5 +1,6 @@
 // Judges a run with a fault by comparing it with the same run without one.
 
+import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { Finding } from '../../../compiler/drill/invariants.ts';
@@ -31,6 +32,22 @@ const leftovers =
 const isPlaceholder = (file: string) =>
   file.endsWith('/generated.config.json') && readFileSync(file, 'utf8') === '{}\n';
 
+/** These differ from run to run, or stand for data that the state of the world describes. */
+const opaque = /\.(log|crt|db|wal|age)$|\/snap\/db$/u;
+
+/** Returns the text of a file, or that of a backup's description of its host, with every positive count as N. */
+function readContents(file: string): readonly string[] {
+  if (opaque.test(file)) return [];
+  const text = file.endsWith('.tar')
+    ? execFileSync('tar', ['-xOf', file, '--wildcards', '*.json'], { encoding: 'utf8' })
+    : readFileSync(file, 'utf8');
+  return omitNumbers(text)
+    .replace(/(?<![\w.-])[1-9]\d*(?![\w.])/gu, 'N')
+    .split('\n')
+    .map((line) => line.trim())
+    .filter(Boolean);
+}
+
 function listState(world: string): readonly string[] {
   return ['state', 'disk']
     .flatMap((folder) => readdirSync(join(world, folder), { recursive: true, withFileTypes: true }))
@@ -42,7 +59,8 @@ function listState(world: string): readonly string[] {
         return lines.filter(Boolean).map((line) => `${path}: ${line}`);
       }
       if (isPlaceholder(join(world, path))) return [];
-      return /^(disk|state\/instance)\//u.test(path) && !leftovers.test(path) ? path : [];
+      if (!/^(disk|state\/instance)\//u.test(path) || leftovers.test(path)) return [];
+      return [path, ...readContents(join(world, path)).map((line) => `${path} has ${line}`)];
     });
 }
 

@@ -124,7 +124,8 @@ function listLooks(start: Start): readonly Start[] {
 
 export function restoreWorld({ copy, change }: Start, fault?: Fault): void {
   const code = 'source "$WORLD_HOME/copy.bash"; rm -rf -- "$WORLD"; copy_world "$1" "$WORLD"';
-  runBesideWorld(code, [copy]);
+  // The scenario's own kill is removed: it counts changes, so it would hit a rerun that makes more of them.
+  runBesideWorld(`${code}; rm -f -- "$WORLD"/before-change-*`, [copy]);
   if (change !== undefined) changeWorld(change);
   for (const name of ['armed', 'struck', 'sites']) rmSync(join(directory, name), { force: true });
   if (fault !== undefined)
