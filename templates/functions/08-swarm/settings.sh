@@ -29,8 +29,10 @@ get_archived_swarm_settings() {
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
-} 2>/dev/null
+  # A failure must not stop a recovery, which may need no backup at all.
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
 
 get_swarm_setting() {
   local filter="$1"

@@ -16,7 +16,7 @@ require_backup_space() {
   local directory="${DATA_DIR}/plan-recovery/snapshots"
   local devices size available
   if [[ -L "${directory}" && ! -d "${directory}" ]] \
-    || { findmnt --fstab --mountpoint "${directory}" >/dev/null 2>&1 && ! is_mount_point "${directory}"; }; then
+    || { is_listed_in_fstab "${directory}" && ! is_mount_point "${directory}"; }; then
     die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
   fi
   directory=$(get_nearest_existing_directory "${directory}")
@@ -31,6 +31,12 @@ require_backup_space() {
     die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
       'free up space there, then run this script again'
   fi
+}
+
+# findmnt answers no without a message, unless /etc/fstab is missing or has a line that it ignores.
+is_listed_in_fstab() {
+  local directory="$1"
+  is_successful '^1 ($|.*(no such file|parse error))' findmnt --fstab --mountpoint "${directory}"
 }
 
 # Requires that the disk has room for another backup.
@@ -126,15 +132,25 @@ collect_configuration() {
   fi
 }
 
-# Prints the version and settings of the running Control Plane as JSON. They may differ from the inventory.
+# Prints the version and settings of the running Control Plane as JSON. They may differ from the inventory. A restore
+# needs the settings, so the backup is incomplete without them. The versions only serve its checks and advice.
 describe_control_plane() {
-  local version tls_files service etcd_version
-  version=$(get_api_version "${API_URL}" 2>/dev/null) || version='unknown'
-  tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
-  service=$(describe_service)
+  local version tls_files etcd_version
+  if ! version=$(get_api_version "${API_URL}"); then
+    warn_of_unrecorded_version 'the Control Plane'
+    version='unknown'
+  fi
   etcd_version=$(get_tool_version etcdutl version)
+  if [[ -z "${etcd_version}" ]]; then warn_of_unrecorded_version 'etcdutl'; fi
+  tls_files=$(list_tls_files) || record_missing_backup_item "the paths of the API's TLS files (they could not be read)"
+  describe_service >"${SCRATCH}/service.json"
   jq --arg version "${version}" --arg tls_files "${tls_files}" --arg etcd "${etcd_version}" \
-    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
+    '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' "${SCRATCH}/service.json"
+}
+
+warn_of_unrecorded_version() {
+  local subject="$1"
+  warn "could not read the version of ${subject}, so the backup does not record it"
 }
 
 copy_files_into_backup() {

@@ -91,7 +91,7 @@ require_ports_match_inventory() {
   for key in "${!planned[@]}"; do
     variable="PGEDGE_${key/./__}"
     port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
     if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
       die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
         'correct the inventory, and compile again'

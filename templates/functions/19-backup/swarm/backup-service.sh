@@ -27,7 +27,9 @@ list_service_files() {
   get_config_path "${container}" || return
   paths=$(list_container_paths "${container}") || return
   while IFS= read -r path; do
-    if is_file_system_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then
+      find -L "${path}" -maxdepth 0 -size -1025k || return
+    fi
   done <<<"${paths}"
   list_tls_files || return
   list_version_manifests "${container}"
@@ -69,8 +71,10 @@ get_orchestrator_setting() {
 describe_service() {
   local container paths path docker_version swarm DOCKER_INFO
   local -a directories=()
-  container=$(inspect_own_container 2>/dev/null) || container='{}'
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  if ! container=$(inspect_own_container) || ! DOCKER_INFO=$(docker_once info --format '{{json .}}'); then
+    record_missing_backup_item "the settings of ${SERVICE} and its Swarm (they could not be read from Docker)"
+    container='{}' DOCKER_INFO='{}'
+  fi
   docker_version=$(get_docker_info .ServerVersion)
   swarm=$(get_swarm_settings)
   paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
@@ -86,7 +90,7 @@ collect_service_files() {
   local directory="$1"
   local listing
   local -a paths
-  if ! listing=$(list_service_files 2>/dev/null); then
+  if ! listing=$(list_service_files); then
     record_missing_backup_item "the files that ${SERVICE} uses (they could not be listed from its container)"
   fi
   mapfile -t paths <<<"${listing}"

@@ -10,7 +10,10 @@ list_service_files() {
 # Prints the installed pgEdge packages and their versions as JSON, because a new machine needs the same packages.
 describe_service() {
   local packages
-  packages=$(get_installed_packages 2>/dev/null) || packages=''
+  if ! packages=$(get_installed_packages); then
+    warn_of_unrecorded_version 'each pgEdge package'
+    packages=''
+  fi
   jq -Rn '{directories: [], tools: [inputs / " " | select(.[0] // "" | startswith("pgedge-")) | {(.[0]): .[1]}] | add}' \
     <<<"${packages}"
 }
@@ -19,7 +22,7 @@ collect_service_files() {
   local directory="$1"
   local listing
   local -a paths
-  if ! listing=$(list_service_files 2>/dev/null); then
+  if ! listing=$(list_service_files); then
     record_missing_backup_item "the files that ${CONFIG_FILE} names (they could not be listed)"
   fi
   mapfile -t paths <<<"${listing}"
