@@ -44,7 +44,7 @@ def member_state($row; $api):
         elif $has_certificates | not then "unasked"
         elif timed_out("client.\($row)") then "mute"
         else "broken" end),
-      detail: first_match("client.\($row)"; "^(curl: .*)"),
+      detail: first_match("client.\($row)"; "^((?:curl|timeout|.*: connect): .*)"),
       peerPort: $peer.port,
       clusterId: cluster_id("peer.\($row)"),
       revision: ($metrics.revision // [bodies("peer.\($row)") | objects][0].header.revision),

@@ -15,21 +15,19 @@ start_network_probes() {
   done
 }
 
-# Prints the state of the port, and ends the probe unless the port is open. Unlike is_listening, this distinguishes a
-# refused connection, which proves that the machine is up, from a timeout. It has to match the error message, because
-# bash reports the errno only as text.
+# Prints the state of the port, and ends the probe unless the port is open. A closed port proves that the machine is up.
+# Each line overrides the one before, so a probe that is killed while it waits has reported the port as unreachable.
 require_open_port() {
-  local endpoint="${1#*://}"
-  local error
-  endpoint="${endpoint//[][]/}"
-  echo 'port unreachable' # the default; a later line overrides it
-  # shellcheck disable=SC2016  # expanded by the inner bash
-  if error=$(timeout "${LIMIT}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1); then
-    echo 'port open'
-    return
+  local url="$1"
+  local port
+  local -A in_report=([open]='open' [refused]='closed' [silent]='unreachable')
+  echo 'port unreachable'
+  if ! port=$(probe_port "${url}" "${LIMIT}"); then
+    echo 'port null'
+    exit 1
   fi
-  if [[ "${error}" == *'Connection refused'* ]]; then echo 'port closed'; fi
-  exit 0
+  echo "port ${in_report["${port}"]}"
+  if [[ "${port}" != 'open' ]]; then exit 0; fi
 }
 
 collect_api_status() {

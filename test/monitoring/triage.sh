@@ -75,6 +75,15 @@ rm -r -- "${backups}"/{bad.db,*.tar} "${DATA}/plan-recovery/acme-host-1-1"
 expect_status 0 'nothing is wrong'
 expect_no_text UNKNOWN
 
+echo '# This machine has no free port'
+ports=$(</proc/sys/net/ipv4/ip_local_port_range)
+echo '61000 61000' >/proc/sys/net/ipv4/ip_local_port_range && echo 61000 >/proc/sys/net/ipv4/ip_local_reserved_ports
+expect_status 75 'the servers are not taken for unreachable' --json
+expect_text 'Cannot assign requested address'
+expect_no_text 'is unreachable'
+expect_valid_evidence
+echo "${ports}" >/proc/sys/net/ipv4/ip_local_port_range && echo >/proc/sys/net/ipv4/ip_local_reserved_ports
+
 echo '# A client host'
 variant=client expect_status 0 'a client host that is off' --limit 10
 expect_text 'ERROR    client host host-4 (192.168.104.4) is unreachable'
