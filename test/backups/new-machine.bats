@@ -99,7 +99,7 @@ an expired API certificate|serve_api_certificate -1||fails|api.crt has expired
 an etcd key that does not match its certificate|cp "${DATA}"/certificates/etcd-{user,server}.key|cp "${WORK}/certificates/etcd-server.key" "${DATA}/certificates/"|fails|does not match
 etcd tools of release 3.7||wrap etcdutl 'echo "etcdutl version: 3.7.0"'|fails|etcdutl 3.6 is required
 a backup share that is not mounted|BUNDLE=mounted; mkdir "${WORK}/share"||fails|this host's own disk
-a backup server that refuses the login|wrap ssh 'exit 255'||fails|has no copy that can be read back
+a backup server that refuses the login|wrap ssh 'exit 255'||fails|could not read the copy
 an off-host copy that was cut short||truncate -s -100 "${WORK}"/remote/acme/*|fails|differs from its copy
 a private key that was lost||key=wrong-key|fails|does not decrypt
 CASES

@@ -79,7 +79,7 @@ load case
   rehearse 0 'WARNING: the copy in store:acme/ is not verified'
   assert_output --partial "rclone reaches store:acme/ with root's configuration"
   rm "${DATA}/plan-recovery/off-host-copy"
-  rehearse 78 'has no copy that can be read back from store:acme/'
+  rehearse 75 'could not read the copy of'
 }
 
 @test "a directory is off this host only on a network file system, and a remote only at another address" {

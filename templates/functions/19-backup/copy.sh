@@ -94,8 +94,8 @@ try_transfer() {
   if ((status != 0)); then
     output=$(tail -n 5 -- "${SCRATCH}/output") || abort
     info "${program} exited with status ${status}: ${output:-timed out}"
-    return 1
   fi
+  return "${status}"
 }
 
 # Copies a file with rclone. The credentials for a bucket may only allow writing objects, so the first attempt to upload
@@ -117,12 +117,17 @@ copy_with_rclone() {
 verify_off_host_copy() {
   local program="$1" target="$2" proxy="$3" suffix="$4"
   local name="${BACKUP_FILE##*/}${suffix}" sent="${BACKUP_FILE}" fetched="${RUN_DIR}/copy"
+  local status=0 not_found='^23 .*no such file|^[34] .*not found' # from rsync, and from rclone
   if [[ -n "${suffix}" ]]; then sent="${BACKUP_FILE%/*}/encrypted/${name}"; fi
   remove_rehearsal_data
   run mkdir -p -- "${fetched}"
   # Change: ${program} ... ${target}<backup> ${RUN_DIR}/copy/
-  if ! try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" && is_write_only_target "${name}"; then
+  try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" || status=$?
+  if ((status != 0)) && is_write_only_target "${name}"; then
     warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Check it regularly by downloading ${name} with credentials that can read"
+  elif ! has_expected_outcome "${not_found}" "${status}" "$(<"${SCRATCH}/output")"; then
+    die 75 "could not read the copy of ${BACKUP_FILE} back from ${target}" \
+      "correct the cause that ${program} reports above, then run this script again"
   elif [[ ! -e "${fetched}/${name}" ]]; then
     fail_rehearsal "has no copy that can be read back from ${target}"
   elif ! is_successful '^1 .*(differ|eof on)' cmp -- "${sent}" "${fetched}/${name}"; then
@@ -131,11 +136,13 @@ verify_off_host_copy() {
 }
 
 # Succeeds if this file was uploaded, and reading it back has just failed for lack of permission. This checks the
-# output, because neither rclone nor rrsync has a distinct exit status for a denial.
+# output, because neither rclone nor rrsync has a distinct exit status for a denial. A word before a slash is only the
+# name of a directory.
 is_write_only_target() {
   local name="$1"
-  grep -qsxF -- "file ${name}" plan-recovery/off-host-copy \
-    && grep -qE 'AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch|write.only' -- "${SCRATCH}/output"
+  local denial='AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch|from write-only server'
+  [[ -e plan-recovery/off-host-copy ]] && has_match -xF -- "file ${name}" plan-recovery/off-host-copy \
+    && has_match -E -- "(${denial})([^/]|\$)" "${SCRATCH}/output"
 }
 
 # Checks that the private key in --identity decrypts the backup. Hosts store no private key, so the scheduled restore
