@@ -71,8 +71,11 @@ check_backup_file() {
   echo "manifest ${manifest//$'\n'/}"
   if [[ "${kind}" != 'raw' ]]; then echo 'checksum good'; fi
   backup_ca=$(jq -r .ca <<<"${manifest}")
-  if own_ca=$(get_ca_fingerprint certificates/ca.crt) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'
+  if is_certificate certificates/ca.crt; then # a new machine has none
+    own_ca=$(get_ca_fingerprint certificates/ca.crt)
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then
+      die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'
+    fi
   fi
   echo "ca \"${backup_ca}\""
 }

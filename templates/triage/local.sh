@@ -45,8 +45,10 @@ collect_tools() {
 
 check_certificates() {
   local fingerprint name expiry
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  echo "fingerprint \"${fingerprint}\""
+  if is_certificate certificates/ca.crt; then
+    fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+    echo "fingerprint \"${fingerprint}\""
+  fi
   for name in ca etcd-user etcd-server; do
     if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
   done
@@ -108,8 +110,8 @@ create_dir_for_etcd_copy() {
 # ahead of its database file, so the revision is known only after etcd has replayed that log.
 check_stopped_member() {
   local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
-  local etcd_pid last_line
-  if [[ ! -f etcd/member/snap/db ]] || ! flock --shared --nonblock etcd/member/snap/db true; then
+  local etcd_pid failure
+  if [[ ! -f etcd/member/snap/db ]] || is_file_locked etcd/member/snap/db; then
     die 75 '--deep was skipped: the etcd data is in use or missing' 'use it only on a stopped member'
   fi
   if is_listening "${client_url}"; then die 75 "${client_url} is in use" 'wait for the other script to finish'; fi
@@ -119,10 +121,12 @@ check_stopped_member() {
   etcd --name "${HOST}" --data-dir "${COPY_DIR}/etcd" --force-new-cluster --listen-client-urls "${client_url}" \
     --advertise-client-urls "${client_url}" --listen-peer-urls "${peer_url}" >"${COPY_DIR}/log" 2>&1 &
   etcd_pid="$!"
+  disown "${etcd_pid}" # or bash would report it if it is killed, which looks like a crash of this script
   until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
     if [[ ! -d "/proc/${etcd_pid}" ]]; then
-      last_line=$(grep -m 1 -E '"level":"(panic|fatal)"|^panic' "${COPY_DIR}/log") || last_line='no error was logged'
-      die 78 "etcd does not start on a copy of the data: ${last_line:0:300}" \
+      failure=$(get_etcd_failure "${COPY_DIR}/log")
+      require_etcd_error_about_data "${failure}"
+      die 78 "etcd does not start on a copy of the data: ${failure:0:300}" \
         'recover on another server, or run bash recover.sh here: it lists the backups if the data is unusable'
     fi
     sleep 0.5

@@ -71,3 +71,57 @@ SCRIPT
     break_program "${call%% *}" nothing
   done
 }
+
+@test "a copy that rsync cannot fetch is not called missing, and a missing one is not called write-only" {
+  BUNDLE=stacked back_up
+  break_program rsync '*'
+  BUNDLE=stacked rehearse 75 'could not read the copy of'
+  assert_output --partial 'rsync: surprise'
+  wrap rsync 'echo "rsync: link_stat /write-only/Forbidden/a.tar failed: No such file or directory (2)" >&2; exit 23'
+  BUNDLE=stacked rehearse 78 'has no copy that can be read back'
+  wrap rsync 'echo "rrsync error: reading from write-only server is not allowed" >&2; exit 12'
+  BUNDLE=stacked rehearse 0 'does not let this host read'
+}
+
+@test "a mounted file that find cannot examine makes the backup incomplete" {
+  touch "${WORK}/site/mounted.pem"
+  # shellcheck disable=SC2016  # a jq variable
+  edit_json "${WORK}/swarm/container.json" '.[0].Mounts += [{Source: "\($work)/site/mounted.pem", Destination: "/a"}]'
+  break_program find '*mounted.pem*'
+  back_up 1 'is incomplete'
+  assert_output --partial 'find: surprise'
+}
+
+@test "the limits of a process say nothing about the etcd data" {
+  stop_control_plane
+  for limit in '-n 100' '-f 1000'; do
+    wrap etcd "[[ \$1 == --version ]] || ulimit ${limit}; exec '${ETCD_TOOLS}/etcd' \"\$@\""
+    expect 75 'says nothing about the data' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  done
+  expect 3 'says nothing about the data' triage.sh --host host-1 --deep
+  assert_line --regexp '^UNKNOWN +could not verify that etcd starts'
+}
+
+@test "a damaged CA certificate is named, and a broken openssl blames no certificate" {
+  local ca="${DATA}/certificates/ca.crt" prepare=(01-prepare-on-host-1.sh --fenced 'host-2,host-3')
+  stop_control_plane
+  break_program openssl 'genpkey *'
+  expect 3 'checks passed' "${prepare[@]}"
+  # The last byte belongs to the signature.
+  openssl x509 -in "${ca}" -outform der | perl -0777 -pe 'substr($_, -1) ^= "\1"' >"${WORK}/site/ca.der"
+  openssl x509 -inform der -in "${WORK}/site/ca.der" -out "${ca}"
+  expect 69 'openssl fails here: openssl: surprise' "${prepare[@]}"
+  rm "${WORK}/tools/openssl"
+  expect 78 'ca.crt is not valid' "${prepare[@]}"
+  assert_output --partial 'copy certificates/ca.crt from another host'
+  sed -i 3d "${ca}"
+  expect 3 'ERROR    ca.crt is not valid' triage.sh --host host-1
+}
+
+@test "triage does not take a failed docker for a Swarm without a leader, nor a failed openssl for the right CA" {
+  back_up
+  break_program docker 'node ls *'
+  expect 75 'could not verify that Docker and the Swarm are working: docker: surprise' triage.sh --host host-1 --limit 10
+  break_program openssl '*-outform der'
+  expect 75 'could not verify that backup' triage.sh --host host-1 --limit 10
+}

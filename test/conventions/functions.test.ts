@@ -57,7 +57,6 @@ test('only query_each_in_parallel and start_job run things side by side, apart f
       "create_backup",
       "encrypt_backup",
       "extract_snapshot",
-      "open_snapshot",
       "repeat_backup",
       "run_child_script",
       "start_heartbeat",

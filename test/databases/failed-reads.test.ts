@@ -53,15 +53,17 @@ test('slots are not parked before the way back is on record', async () => {
 
 test('a snapshot whose check is killed is not called damaged', async () => {
   const { call } = await startHost();
-  const open = (fault: string) =>
+  const open = (fault: string, size = 544) =>
     call(
       'prepare',
-      `head -c 544 /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
+      `head -c ${size} /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
     );
-  const status = `timeout() { echo '{"revision": 1, "totalKey": 1}'; }`;
-  expectExit(await open(status), 78, 'its checksum does not match');
-  for (const fault of [kill('timeout'), `${status}; ${kill('hash_stream')}`])
-    expectExit(await open(fault), 1, 'ERROR: could not read');
+  // A damaged page can make etcdutl run out of memory, so the checksum has to decide first.
+  const outOfMemory = fail('timeout', 2, 'fatal error: out of memory');
+  expectExit(await open(outOfMemory), 78, 'its checksum does not match');
+  expectExit(await open(kill('hash_stream')), 1, 'ERROR: could not read');
+  for (const fault of [kill('timeout'), fail('tr', 1, 'surprise')])
+    expectExit(await open(fault, 512), 1, 'ERROR: could not read');
 });
 
 test.for(['cat', 'gzip'])(
@@ -125,6 +127,30 @@ test.for([
     call('prepare', `${fail(program, status, words)}; ${question} || echo 'the answer is no'`);
   expectExit(await ask(no), 0, 'the answer is no');
   expectExit(await ask('surprise'), 1, 'failed: surprise');
+});
+
+test.for([
+  ['192.0.2.1', 'No route to host', 'silent'],
+  ['192.0.2.1', 'Connection timed out', 'silent'],
+  ['unknown.example', 'Invalid argument', 'silent'],
+  ['2001:db8::1', 'Cannot assign requested address', 'silent'],
+  ['192.0.2.1', 'Cannot assign requested address', 'failed'],
+  ['unreachable.example', 'No buffer space available', 'failed'],
+] as const)('a connection to %s that ends with "%s" is %s', async ([address, error, answer]) => {
+  const { call } = await startHost();
+  const connect = fail('timeout', 1, `bash: connect: ${error} /dev/tcp/${address}/2379: ${error}`);
+  const result = await call('prepare', `${connect}; probe_port ${address}:2379 || echo failed`);
+  expectExit(result, 0, new RegExp(`^${answer}$`, 'mu'));
+});
+
+test('a damaged file is found whatever its name says', async () => {
+  const { call } = await startHost();
+  const result = await call(
+    'prepare',
+    `cd "$SCRATCH"; echo a >'permission denied'; sha256sum 'permission denied' >sums; echo b >'permission denied'
+    has_listed_checksums . sums || echo damaged`,
+  );
+  expectExit(result, 0, 'damaged');
 });
 
 test('a server whose etcd cannot be read is not taken for one of another cluster', async () => {

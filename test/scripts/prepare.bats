@@ -49,6 +49,12 @@ salvage_fails() {
   assert_not_ran 'mv .*1.snap'
 }
 
+@test "an error of etcd that is not about its data does not count as damage" {
+  build_world "${three}"
+  fault 'etcd --data-dir*' fail '1 {"level":"fatal","msg":"surprise"}'
+  salvage_fails 75 'the temporary etcd failed: surprise'
+}
+
 @test "data that rejects the configured password is refused" {
   build_world "${three}"
   set_state users/old/host-host-1 another-password

@@ -83,8 +83,9 @@ has_expected_outcome() {
 is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
-  local others='no space left|disk quota exceeded|read-only file system|too many open files'
-  [[ "${output,,}" =~ ${memory}|${others} ]]
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
 }
 
 is_permission_or_io_error() {

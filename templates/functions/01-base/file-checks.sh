@@ -18,9 +18,10 @@ has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
+# The names of the damaged files are discarded, because a word in them could be taken for an error message.
 verify_directory_checksums() (
   local directory="$1"
-  cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
+  cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
 
 # For a directory that is not a mount point, mountpoint exits with 32 since util-linux 2.37, and with 1 before that.

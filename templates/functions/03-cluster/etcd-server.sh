@@ -60,6 +60,23 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
+# Exits unless the error with which a temporary etcd has failed (see get_etcd_failure) is evidence against its data.
+require_etcd_error_about_data() {
+  local failure="$1"
+  local files='wal|snap|database|backend|bucket|raft|member|version'
+  local damage='panic|fault address|crc|checksum|corrupt|marshal|eof|out of range'
+  if [[ -z "${failure}" ]]; then
+    die 75 'the temporary etcd exited without reporting an error' \
+      'check the free memory, and dmesg for a process that was killed; then run this script again'
+  elif is_out_of_resources_error "${failure}"; then
+    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
+      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+  elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
+    die 75 "the temporary etcd failed: ${failure}" \
+      'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'
+  fi
+}
+
 # Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
 # connected, etcd takes 7 s to stop on SIGTERM.
 stop_temporary_etcd() {

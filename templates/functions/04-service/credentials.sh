@@ -62,21 +62,39 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  local name certified_key public_key restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_signed_certificate "${directory}" ca \
+    'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
   for name in etcd-user etcd-server; do
-    verdict=$(get_openssl_output verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
-    if [[ "${verdict}" != *': OK' ]]; then
-      require_clock_in_cert_validity "${directory}/ca.crt" "${set_clock}"
-      require_clock_in_cert_validity "${directory}/${name}.crt" "${set_clock}"
-      die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
-    fi
+    require_signed_certificate "${directory}" "${name}" "${restore}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
-    if [[ "${public_key}" != "${certified_key}" ]]; then
+    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # short of memory, openssl can succeed without output
+      die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
+    elif [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
+}
+
+# Requires that a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
+require_signed_certificate() {
+  local directory="$1" name="$2" fix="$3"
+  local verdict
+  verdict=$(get_openssl_output verify -check_ss_sig -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+  if [[ "${verdict}" == *': OK' ]]; then return 0; fi
+  require_working_openssl
+  require_clock_in_cert_validity "${directory}/${name}.crt" 'set the clock (timedatectl), then run this script again'
+  die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
+}
+
+# An openssl that cannot load its algorithms rejects every certificate. Making a throwaway key shows whether it can.
+require_working_openssl() {
+  local error
+  if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
+    die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
+      'correct its configuration (openssl.cnf), then run this script again'
+  fi
 }
 
 require_address_in_certificate() {

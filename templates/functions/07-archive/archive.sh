@@ -72,14 +72,6 @@ has_valid_snapshot_checksum() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
-has_checksum_job_passed() {
-  local job="$1"
-  wait "${job}" && return 0
-  has_exit_status 3 || abort
-  return 1
-}
-
 # Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
 # because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
 get_snapshot_status() {
@@ -95,7 +87,7 @@ get_snapshot_metadata() {
   local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_exit_status 1 || return
+  token=$({ grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" || has_exit_status 1; } | tr -d '\0') || return
   report=$(get_snapshot_status "${file}" 1h) || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
@@ -107,27 +99,23 @@ get_snapshot_metadata() {
 # at worst, the operator has to fence one more host.
 get_snapshot_voters() {
   local file="$1"
-  local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_exit_status 1 || return
-  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+  { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
+    | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
 }
 
 # Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
 open_snapshot() {
-  local file="$1" directory="$2" size created facts voters trailer_check=''
+  local file="$1" directory="$2" size created facts voters
   size=$(stat -L -c %s -- "${file}")
   created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified first,
+  # because a damaged page can make etcdutl use all the memory that it can get.
   if ((size % 512 == 32)); then
-    has_valid_snapshot_checksum "${file}" || exit 3 &
-    trailer_check="$!"
+    has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
   elif ((size == 0 || size % 512 != 0)); then
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
   facts=$(get_snapshot_metadata "${file}")
-  if [[ -n "${trailer_check}" ]] && ! has_checksum_job_passed "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")
   jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \

@@ -111,11 +111,11 @@ read_archive_head() {
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(stat -c %s -- "${directory}/head.tar")
     # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
-    if ((size < 16 * 1024 * 1024)) && ! has_decoder_expected_outcome "${status}" "${error}"; then
-      report_program_failure "${format}" "${status}" "${error}" || abort
+    if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
+    has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
+    if [[ "${format}" != 'age' ]] || ((size > 0)); then
+      reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
     fi
-    if [[ -s "${directory}/head.tar" ]]; then continue; fi
-    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
       'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
   done

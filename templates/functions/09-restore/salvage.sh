@@ -68,15 +68,7 @@ skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
   failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
-  if [[ -z "${failure}" ]]; then
-    die 75 'the temporary etcd exited without reporting an error' \
-      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
-  elif is_out_of_resources_error "${failure}"; then
-    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
-      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
-  elif is_permission_or_io_error "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
-    die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
-  fi
+  require_etcd_error_about_data "${failure}"
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
     die_listing_available_backups "etcd cannot read this host's data: ${failure}"

@@ -106,6 +106,14 @@ create_backup() {
   info "Saved: ${BACKUP_FILE}"
 }
 
+# Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
+has_checksum_job_passed() {
+  local job="$1"
+  wait "${job}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
 reject_new_backup() {
   local problem="$1"
   die 1 "the new backup failed verification and was discarded: ${problem}" \
