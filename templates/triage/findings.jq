@@ -94,7 +94,8 @@ def data_finding:
 def tool_findings:
   (.tools | to_entries[] | select(.value.state != "ok")
     | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
-    | finding("problem"; "tools"; "\($expected) is not installed") + {$expected, found: .value.state}
+    | (if .value.state == "unusable" then ", or does not run" else "" end) as $or_broken
+    | finding("problem"; "tools"; "\($expected) is not installed\($or_broken)") + {$expected, found: .value.state}
       + if $is_etcd then {remedy: "get it from https://github.com/etcd-io/etcd/releases"} else {} end),
   (.tools_status | select(. != 0) | finding("unknown"; "tools";
     "could not check the tools" + if . == null then " within \($local_limit) s" else ": status \(.)" end));

@@ -49,11 +49,14 @@ check_swarm() {
 }
 
 get_swarm_state() {
-  local node
+  local node leader
   node=$(get_docker_info '.Swarm | "\(.LocalNodeState // ""):\(.ControlAvailable)"')
   case "${node}" in
     :*) echo down ;;
-    active:true) if docker_once node ls --quiet >/dev/null 2>&1; then echo manager; else echo leaderless; fi ;;
+    active:true)
+      leader=$(probe_swarm_leader)
+      if [[ "${leader}" == 'elected' ]]; then echo manager; else echo leaderless; fi
+      ;;
     active:*) echo worker ;;
     pending:true) echo recovering ;;
     *) echo "${node%:*}" ;;
@@ -74,8 +77,10 @@ has_reachable_manager() {
 has_expired() {
   local certificate="$1"
   local expiry now
+  if ! is_certificate "${certificate}"; then return 1; fi
+  expiry=$(get_earliest_expiry "${certificate}") || abort
   printf -v now '%(%s)T' -1
-  expiry=$(get_earliest_expiry "${certificate}") && ((expiry < now))
+  ((expiry < now))
 }
 
 collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }

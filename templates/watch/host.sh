@@ -230,8 +230,10 @@ check_stack_node_constraints() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
   if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
-  stack_file=$(realpath -s -- "${stack_file}")
-  pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
+  if ! stack_file=$(realpath -s -- "${stack_file}") || ! pins=$(list_pinned_node_ids "${stack_file}"); then
+    add_check_result "${UNKNOWN}" 'could not read the stack file'
+    return
+  fi
   if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
     # A worker cannot list nodes, and cannot deploy a stack either.
     swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
@@ -241,13 +243,19 @@ check_stack_node_constraints() {
     return
   fi
   for id in ${pins}; do
-    grep -qxF -- "${id}" <<<"${nodes}" || stale+=("${id}")
+    if ! is_listed "${id}" "${nodes}"; then stale+=("${id}"); fi
   done
   add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
   if ((${#stale[@]} > 0)); then
     if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
     add_check_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
+}
+
+list_pinned_node_ids() {
+  local stack_file="$1"
+  sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | { grep -oE 'node\.id *== *[[:alnum:]-]+' || has_exit_status 1; } \
+    | sed 's/.*[= ]//' | sort -u
 }
 
 check_start_guard() {

@@ -2,6 +2,15 @@
 # Docker is down or busy, or its Swarm cannot be used as it is.
 load ../scripts/case
 
+@test "a docker that cannot run is not a reason to revive the Swarm by hand" {
+  world_before "${start}"
+  fault 'docker node ls*' fail '127 docker: error while loading shared libraries'
+  run_function "${start}" require_swarm_leader
+  assert_ended 75
+  assert_output --partial 'error while loading shared libraries'
+  refute_output --partial 'force-new-cluster'
+}
+
 @test "phase 1 changes nothing while Docker is down" {
   build_world "${three}"
   set_state host/host-1/swarm down

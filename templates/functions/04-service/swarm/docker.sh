@@ -111,8 +111,10 @@ probe_swarm_leader() {
 
 # Requires that the Swarm has a leader.
 require_swarm_leader() {
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
+  if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
+  if [[ "${LAST_STATE}" != 'none' ]]; then
+    die 75 'could not ask Docker whether the Swarm has a leader' 'correct the error above, then run this script again'
   fi
+  die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+    'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
 }
