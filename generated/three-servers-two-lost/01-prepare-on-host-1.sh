@@ -495,15 +495,7 @@ skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
   failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
-  if [[ -z "${failure}" ]]; then
-    die 75 'the temporary etcd exited without reporting an error' \
-      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
-  elif is_out_of_resources_error "${failure}"; then
-    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
-      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
-  elif is_permission_or_io_error "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
-    die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
-  fi
+  require_etcd_error_about_data "${failure}"
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
     die_listing_available_backups "etcd cannot read this host's data: ${failure}"
@@ -674,6 +666,23 @@ get_etcd_failure() {
   local log_file="$1"
   jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
+}
+
+# Exits unless the error with which a temporary etcd has failed (see get_etcd_failure) is evidence against its data.
+require_etcd_error_about_data() {
+  local failure="$1"
+  local files='wal|snap|database|backend|bucket|raft|member|version'
+  local damage='panic|fault address|crc|checksum|corrupt|marshal|eof|out of range'
+  if [[ -z "${failure}" ]]; then
+    die 75 'the temporary etcd exited without reporting an error' \
+      'check the free memory, and dmesg for a process that was killed; then run this script again'
+  elif is_out_of_resources_error "${failure}"; then
+    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
+      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+  elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
+    die 75 "the temporary etcd failed: ${failure}" \
+      'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'
+  fi
 }
 
 # Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
@@ -1561,7 +1570,7 @@ require_ports_match_inventory() {
   for key in "${!planned[@]}"; do
     variable="PGEDGE_${key/./__}"
     port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
     if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
       die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
         'correct the inventory, and compile again'
@@ -1847,12 +1856,14 @@ probe_swarm_leader() {
 
 # == swarm/repetition.sh
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
   fi
 }
@@ -2195,21 +2206,39 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  local name certified_key public_key restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_signed_certificate "${directory}" ca \
+    'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
   for name in etcd-user etcd-server; do
-    verdict=$(get_openssl_output verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
-    if [[ "${verdict}" != *': OK' ]]; then
-      require_clock_in_cert_validity "${directory}/ca.crt" "${set_clock}"
-      require_clock_in_cert_validity "${directory}/${name}.crt" "${set_clock}"
-      die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
-    fi
+    require_signed_certificate "${directory}" "${name}" "${restore}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
-    if [[ "${public_key}" != "${certified_key}" ]]; then
+    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # short of memory, openssl can succeed without output
+      die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
+    elif [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
   done
+}
+
+# Requires that a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
+require_signed_certificate() {
+  local directory="$1" name="$2" fix="$3"
+  local verdict
+  verdict=$(get_openssl_output verify -check_ss_sig -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+  if [[ "${verdict}" == *': OK' ]]; then return 0; fi
+  require_working_openssl
+  require_clock_in_cert_validity "${directory}/${name}.crt" 'set the clock (timedatectl), then run this script again'
+  die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
+}
+
+# An openssl that cannot load its algorithms rejects every certificate. Making a throwaway key shows whether it can.
+require_working_openssl() {
+  local error
+  if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
+    die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
+      'correct its configuration (openssl.cnf), then run this script again'
+  fi
 }
 
 require_address_in_certificate() {
@@ -3262,7 +3291,7 @@ get_snapshot_metadata() {
   local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_exit_status 1 || return
+  token=$({ grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" || has_exit_status 1; } | tr -d '\0') || return
   report=$(get_snapshot_status "${file}" 1h) || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
@@ -3536,8 +3565,10 @@ get_archived_swarm_settings() {
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
-} 2>/dev/null
+  # A failure must not stop a recovery, which may need no backup at all.
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
 
 get_swarm_setting() {
   local filter="$1"
@@ -4144,40 +4175,28 @@ has_valid_snapshot_checksum() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
-has_checksum_job_passed() {
-  local job="$1"
-  wait "${job}" && return 0
-  has_exit_status 3 || abort
-  return 1
-}
-
 # Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
 # because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
 # at worst, the operator has to fence one more host.
 get_snapshot_voters() {
   local file="$1"
-  local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_exit_status 1 || return
-  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+  { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
+    | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
 }
 
 # Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
 open_snapshot() {
-  local file="$1" directory="$2" size created facts voters trailer_check=''
+  local file="$1" directory="$2" size created facts voters
   size=$(stat -L -c %s -- "${file}")
   created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified first,
+  # because a damaged page can make etcdutl use all the memory that it can get.
   if ((size % 512 == 32)); then
-    has_valid_snapshot_checksum "${file}" || exit 3 &
-    trailer_check="$!"
+    has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
   elif ((size == 0 || size % 512 != 0)); then
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
   facts=$(get_snapshot_metadata "${file}")
-  if [[ -n "${trailer_check}" ]] && ! has_checksum_job_passed "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")
   jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
@@ -4329,11 +4348,11 @@ read_archive_head() {
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(stat -c %s -- "${directory}/head.tar")
     # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
-    if ((size < 16 * 1024 * 1024)) && ! has_decoder_expected_outcome "${status}" "${error}"; then
-      report_program_failure "${format}" "${status}" "${error}" || abort
+    if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
+    has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
+    if [[ "${format}" != 'age' ]] || ((size > 0)); then
+      reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
     fi
-    if [[ -s "${directory}/head.tar" ]]; then continue; fi
-    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
       'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
   done
@@ -5007,8 +5026,9 @@ has_expected_outcome() {
 is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
-  local others='no space left|disk quota exceeded|read-only file system|too many open files'
-  [[ "${output,,}" =~ ${memory}|${others} ]]
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
 }
 
 is_permission_or_io_error() {
@@ -5085,9 +5105,10 @@ has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
+# The names of the damaged files are discarded, because a word in them could be taken for an error message.
 verify_directory_checksums() (
   local directory="$1"
-  cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
+  cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
 
 # == heartbeat.sh
@@ -5234,19 +5255,34 @@ get_url_with_address() {
 }
 
 # Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
-# because bash has no distinct exit status for a refused connection.
+# because bash has no distinct exit status for a refused connection. Fails if the error is this machine's own, because
+# a server that is wrongly taken for silent could have quorum.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
   error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
-  case "${status} ${error}" in
-    '0 '*) echo open ;;
-    '1 '*'Connection refused'*) echo refused ;;
-    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
-    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
-  esac
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${endpoint%:*}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. An unknown name is an
+# "invalid argument". For an IPv4 address, "cannot assign" means that this machine has no free port. For an IPv6 address
+# or a name, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.

@@ -1258,12 +1258,14 @@ probe_swarm_leader() {
 
 # == swarm/repetition.sh
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
   fi
 }
@@ -2059,8 +2061,9 @@ has_expected_outcome() {
 is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
-  local others='no space left|disk quota exceeded|read-only file system|too many open files'
-  [[ "${output,,}" =~ ${memory}|${others} ]]
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
 }
 
 is_permission_or_io_error() {
@@ -2270,19 +2273,34 @@ get_url_with_address() {
 }
 
 # Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
-# because bash has no distinct exit status for a refused connection.
+# because bash has no distinct exit status for a refused connection. Fails if the error is this machine's own, because
+# a server that is wrongly taken for silent could have quorum.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
   error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
-  case "${status} ${error}" in
-    '0 '*) echo open ;;
-    '1 '*'Connection refused'*) echo refused ;;
-    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
-    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
-  esac
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${endpoint%:*}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. An unknown name is an
+# "invalid argument". For an IPv4 address, "cannot assign" means that this machine has no free port. For an IPv6 address
+# or a name, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.

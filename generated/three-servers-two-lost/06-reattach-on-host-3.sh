@@ -1160,7 +1160,7 @@ require_ports_match_inventory() {
   for key in "${!planned[@]}"; do
     variable="PGEDGE_${key/./__}"
     port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
     if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
       die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
         'correct the inventory, and compile again'
@@ -1395,12 +1395,14 @@ get_latest_container() {
 
 # == swarm/repetition.sh
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
 get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
     docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
   fi
 }
@@ -2219,12 +2221,6 @@ announce_swarm_membership() {
   fi
 }
 
-announce_node_replacement() {
-  local host="$1"
-  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
-  add_irreversible_effect "removing the former node of ${host} from the Swarm"
-}
-
 # Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
 is_new_node() {
   local recorded
@@ -2297,6 +2293,16 @@ jq_swarm_settings() {
         (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
     }
     | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+announce_node_replacement() {
+  local host="$1"
+  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
 # ==== 13. Hosts =======================================================================================================
@@ -2784,8 +2790,10 @@ get_archived_swarm_settings() {
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
-} 2>/dev/null
+  # A failure must not stop a recovery, which may need no backup at all.
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
 
 get_swarm_setting() {
   local filter="$1"
@@ -3421,8 +3429,9 @@ has_expected_outcome() {
 is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
-  local others='no space left|disk quota exceeded|read-only file system|too many open files'
-  [[ "${output,,}" =~ ${memory}|${others} ]]
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
 }
 
 is_permission_or_io_error() {
@@ -3638,19 +3647,34 @@ get_url_with_address() {
 }
 
 # Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
-# because bash has no distinct exit status for a refused connection.
+# because bash has no distinct exit status for a refused connection. Fails if the error is this machine's own, because
+# a server that is wrongly taken for silent could have quorum.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
   error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
-  case "${status} ${error}" in
-    '0 '*) echo open ;;
-    '1 '*'Connection refused'*) echo refused ;;
-    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
-    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
-  esac
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${endpoint%:*}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. An unknown name is an
+# "invalid argument". For an IPv4 address, "cannot assign" means that this machine has no free port. For an IPv6 address
+# or a name, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.

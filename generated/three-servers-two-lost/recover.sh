@@ -3532,8 +3532,9 @@ has_expected_outcome() {
 is_out_of_resources_error() {
   local output="$1"
   local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
-  local others='no space left|disk quota exceeded|read-only file system|too many open files'
-  [[ "${output,,}" =~ ${memory}|${others} ]]
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
 }
 
 is_permission_or_io_error() {
@@ -3590,9 +3591,10 @@ has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
+# The names of the damaged files are discarded, because a word in them could be taken for an error message.
 verify_directory_checksums() (
   local directory="$1"
-  cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
+  cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
 
 # == heartbeat.sh
@@ -3709,19 +3711,34 @@ get_route() {
 }
 
 # Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
-# because bash has no distinct exit status for a refused connection.
+# because bash has no distinct exit status for a refused connection. Fails if the error is this machine's own, because
+# a server that is wrongly taken for silent could have quorum.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
   error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
-  case "${status} ${error}" in
-    '0 '*) echo open ;;
-    '1 '*'Connection refused'*) echo refused ;;
-    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
-    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
-  esac
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${endpoint%:*}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. An unknown name is an
+# "invalid argument". For an IPv4 address, "cannot assign" means that this machine has no free port. For an IPv6 address
+# or a name, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.

@@ -352,8 +352,10 @@ check_stack_node_constraints() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
   if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
-  stack_file=$(realpath -s -- "${stack_file}")
-  pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
+  if ! stack_file=$(realpath -s -- "${stack_file}") || ! pins=$(list_pinned_node_ids "${stack_file}"); then
+    add_check_result "${UNKNOWN}" 'could not read the stack file'
+    return
+  fi
   if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
     # A worker cannot list nodes, and cannot deploy a stack either.
     swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
@@ -363,13 +365,19 @@ check_stack_node_constraints() {
     return
   fi
   for id in ${pins}; do
-    grep -qxF -- "${id}" <<<"${nodes}" || stale+=("${id}")
+    if ! is_listed "${id}" "${nodes}"; then stale+=("${id}"); fi
   done
   add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
   if ((${#stale[@]} > 0)); then
     if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
     add_check_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
+}
+
+list_pinned_node_ids() {
+  local stack_file="$1"
+  sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | { grep -oE 'node\.id *== *[[:alnum:]-]+' || has_exit_status 1; } \
+    | sed 's/.*[= ]//' | sort -u
 }
 
 # == watch/etcd.sh
@@ -708,6 +716,17 @@ has_any_file() {
   return 1
 }
 
+# == failures.sh
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
+
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
+has_exit_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
 # == lists.sh
 
 # Succeeds if the first argument equals one of the others.
@@ -718,6 +737,14 @@ is_one_of() {
     if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
   done
   return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
 }
 
 # Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
