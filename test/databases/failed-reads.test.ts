@@ -143,6 +143,15 @@ test.for([
   expectExit(result, 0, new RegExp(`^${answer}$`, 'mu'));
 });
 
+test.for([
+  ['parsing age header: unexpected intro', 'damaged'],
+  ['failed to read intro: read /dev/stdin: connection reset by peer', 'unread'],
+] as const)('a file whose header gives age the error "%s" is %s', async ([error, answer]) => {
+  const { call } = await startHost();
+  const outcome = `has_decoder_expected_outcome 1 'age: error: failed to read header: ${error}'`;
+  expectExit(await call('prepare', `${outcome} && echo damaged || echo unread`), 0, answer);
+});
+
 test('a damaged file is found whatever its name says', async () => {
   const { call } = await startHost();
   const result = await call(

@@ -17,8 +17,7 @@ get_backup_format() {
   esac
 }
 
-# Requires that a key given with --identity is not empty.
-# Copies the key that --identity names into memory, because a pipe can be read only once.
+# Copies the key that --identity names into memory, because a pipe can be read only once. Exits if it is empty.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -73,6 +72,8 @@ has_decoder_expected_outcome() {
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  # When the system fails to read the file, age still names the part that it was reading, such as the header.
+  if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
   has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
