@@ -47,7 +47,7 @@ load case
   mkdir -p /root/.config/rclone
   # There is no route to this address. The server accepts absolute URLs, so it can play the proxy.
   printf '[store]\ntype = webdav\nurl = http://192.168.104.3:8080\n' >/root/.config/rclone/rclone.conf
-  rclone serve webdav --addr 127.0.0.1:3128 "${BATS_TEST_TMPDIR}" >/dev/null 2>&1 3>&- &
+  rclone serve webdav --dir-cache-time 0 --addr 127.0.0.1:3128 "${BATS_TEST_TMPDIR}" >/dev/null 2>&1 3>&- &
   SERVER_PID="$!"
   wait_for_url http://127.0.0.1:3128
   rmdir "${WORK}/remote"
@@ -62,6 +62,8 @@ load case
   rehearse 78 'has no copy that can be read back from store:acme/'
   printf '[store]\ntype = alias\nremote = %s\n' "${WORK}/site" >/root/.config/rclone/rclone.conf
   back_up 1 "${WORK}/site/acme is a directory on this host's own disk"
+  wrap rclone 'if [[ "$1" == backend ]]; then exit 2; else real "$@"; fi'
+  back_up 0 'WARNING: could not check that store:acme/ is on another machine'
 }
 
 # bats test_tags=exhaustive
@@ -75,6 +77,7 @@ load case
   SERVER_PID="$!"
   wait_for_url --no-fail http://127.0.0.1:9000
   back_up
+  refute_output --partial 'could not check'
   cmp "${BATS_TEST_TMPDIR}"/*.tar "$(newest)"
   rehearse 0 'WARNING: the copy in store:acme/ is not verified'
   assert_output --partial "rclone reaches store:acme/ with root's configuration"

@@ -32,8 +32,10 @@ get_backup_target_problem() {
   if [[ ! "${target}" =~ ^[^/]*: ]]; then
     directory="${target}"
   elif [[ "${program}" == 'rclone' ]]; then # a remote can be a local directory too
-    directory=$(call_rclone 60 "${proxy}" backend features "${target}" 2>/dev/null \
-      | jq -r 'select(.Features.IsLocal) | .Root') || directory=''
+    if ! directory=$(get_local_root_of_remote "${target}" "${proxy}"); then
+      warn "could not check that ${target} is on another machine"
+      return 0
+    fi
   elif [[ "${target}" != rsync://* ]]; then # an rsync:// URL on this host may be a tunnel to another
     address=$(get_host_from_remote_path "${target}") || return
   fi
@@ -46,6 +48,12 @@ get_backup_target_problem() {
   elif ! get_file_server "${directory}" >/dev/null; then
     echo "${directory} is a directory on this host's own disk"
   fi
+}
+
+# Prints the directory on this host that an rclone remote stands for, or nothing if it is not a local one.
+get_local_root_of_remote() {
+  local target="$1" proxy="$2"
+  call_rclone 60 "${proxy}" backend features "${target}" --quiet | jq -r 'select(.Features.IsLocal) | .Root'
 }
 
 # Requires that each destination for backups is off this host, and that its program is installed.
