@@ -83,6 +83,15 @@ SCRIPT
   BUNDLE=stacked rehearse 0 'does not let this host read'
 }
 
+@test "a rehearsal says so if it cannot list the API's certificates" {
+  back_up
+  rehearse
+  refute_output --partial 'could not list the TLS files'
+  break_program sed '*PGEDGE_HTTP__*CERT*'
+  rehearse 0 'WARNING: could not list the TLS files of control-plane_host-1'
+  assert_output --partial 'sed: surprise'
+}
+
 @test "a mounted file that find cannot examine makes the backup incomplete" {
   touch "${WORK}/site/mounted.pem"
   # shellcheck disable=SC2016  # a jq variable

@@ -46,11 +46,15 @@ get_backup_metadata() {
 # Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
 # scripts, and that would show only in phase 4, when the databases are already down.
 require_valid_api_certificates() {
-  local paths path file
+  local installed paths path file
+  if ! installed=$(list_tls_files); then
+    warn "could not list the TLS files of ${SERVICE}, so only those that the inventory or a backup names are checked"
+    installed=''
+  fi
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
     if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
-    list_tls_files 2>/dev/null || true # a new machine has no service to ask
+    printf '%s\n' "${installed}"
   )
   while IFS= read -r path; do
     if [[ "${path}" != /* ]]; then continue; fi

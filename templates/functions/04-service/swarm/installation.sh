@@ -8,17 +8,19 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+# Prints the newest container of this host's service as JSON, or nothing if there is none. Unlike get_latest_container,
+# it does not wait for Docker.
 inspect_own_container() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -c '.[0]'; fi
 }
 
 # Prints where the API's TLS files are on this host.
 list_tls_files() {
   local container mounts config
   container=$(inspect_own_container) || return
+  if [[ -z "${container}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   config=$(get_config_path "${container}") || return
   {

@@ -23,7 +23,7 @@ list_container_paths() {
 # left out, because they are taken to be programs rather than configuration.
 list_service_files() {
   local container paths path
-  container=$(inspect_own_container) || return
+  container=$(inspect_own_container) && [[ -n "${container}" ]] || return
   get_config_path "${container}" || return
   paths=$(list_container_paths "${container}") || return
   while IFS= read -r path; do
@@ -71,7 +71,8 @@ get_orchestrator_setting() {
 describe_service() {
   local container paths path docker_version swarm DOCKER_INFO
   local -a directories=()
-  if ! container=$(inspect_own_container) || ! DOCKER_INFO=$(docker_once info --format '{{json .}}'); then
+  if ! container=$(inspect_own_container) || [[ -z "${container}" ]] \
+    || ! DOCKER_INFO=$(docker_once info --format '{{json .}}'); then
     record_missing_backup_item "the settings of ${SERVICE} and its Swarm (they could not be read from Docker)"
     container='{}' DOCKER_INFO='{}'
   fi
