@@ -894,6 +894,8 @@ has_decoder_expected_outcome() {
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  # When the system fails to read the file, age still names the part that it was reading, such as the header.
+  if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
   has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
@@ -3090,11 +3092,15 @@ get_backup_metadata() {
 # Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
 # scripts, and that would show only in phase 4, when the databases are already down.
 require_valid_api_certificates() {
-  local paths path file
+  local installed paths path file
+  if ! installed=$(list_tls_files); then
+    warn "could not list the TLS files of ${SERVICE}, so only those that the inventory or a backup names are checked"
+    installed=''
+  fi
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
     if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
-    list_tls_files 2>/dev/null || true # a new machine has no service to ask
+    printf '%s\n' "${installed}"
   )
   while IFS= read -r path; do
     if [[ "${path}" != /* ]]; then continue; fi
@@ -3151,17 +3157,19 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+# Prints the newest container of this host's service as JSON, or nothing if there is none. Unlike get_latest_container,
+# it does not wait for Docker.
 inspect_own_container() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -c '.[0]'; fi
 }
 
 # Prints where the API's TLS files are on this host.
 list_tls_files() {
   local container mounts config
   container=$(inspect_own_container) || return
+  if [[ -z "${container}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   config=$(get_config_path "${container}") || return
   {
@@ -3176,9 +3184,10 @@ list_tls_files() {
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
 extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
+# Prints the paths of the API's TLS files in a Control Plane configuration file. A new machine may not have it yet.
 list_tls_files_in_config() {
   local config="$1"
+  if [[ ! -e "${config}" ]]; then return 0; fi
   jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }
 
@@ -4292,8 +4301,7 @@ get_backup_format() {
   esac
 }
 
-# Requires that a key given with --identity is not empty.
-# Copies the key that --identity names into memory, because a pipe can be read only once.
+# Copies the key that --identity names into memory, because a pipe can be read only once. Exits if it is empty.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
