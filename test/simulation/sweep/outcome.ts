@@ -136,10 +136,18 @@ export function checkAdmission(usual: Outcome, struck: Outcome): void {
   }
 }
 
+/** A rerun may include a script on another host, which then saves a new address that it would have learned later. */
+function isAddressLearnedEarly(difference: string, usual: Outcome): boolean {
+  const move = /^\+ .*(\/plan-recovery\/addresses has .*)/u.exec(difference)?.[1];
+  return move !== undefined && usual.facts.some((fact) => fact.endsWith(move));
+}
+
 /** Requires that a rerun has ended where a run without a fault does. `usuals` are those endings, the usual one first. */
 export function checkRerun(rerun: Outcome, usuals: readonly [Outcome, ...Outcome[]]): void {
   const usual = usuals.find(({ facts }) => facts.join() === rerun.facts.join()) ?? usuals[0];
-  const differences = listDifferences(usual.facts, rerun.facts);
+  const differences = listDifferences(usual.facts, rerun.facts).filter(
+    (difference) => !isAddressLearnedEarly(difference, usual),
+  );
   if (rerun.status !== usual.status) throw new Finding(`the rerun exits with ${rerun.status}`);
   if (differences.length > 0)
     throw new Finding(`the rerun ends differently: ${differences.join('; ')}`);
