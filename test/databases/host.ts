@@ -203,5 +203,5 @@ export function expectExit(
   ...parts: readonly (string | RegExp)[]
 ): void {
   expect(result.status, result.output).toBe(status);
-  for (const part of parts) expect(result.output).toMatch(part);
+  for (const part of parts) expect(result.output, result.output).toMatch(part);
 }

@@ -22,10 +22,15 @@ async function crossDeposits({ delay, commit }: Site): Promise<void> {
   await deliver();
 }
 
+// A row counts as busy if it changes between its two readings, which can be so close together that a load misses them.
+// The comparison always asks for a sync event between the two, so this makes every sync event sell an item.
+const sellWithEachSyncEvent = `ALTER FUNCTION spock.sync_event RENAME TO emit_sync_event;
+  CREATE FUNCTION spock.sync_event() RETURNS pg_lsn BEGIN ATOMIC ${sale} SELECT spock.emit_sync_event(); END`;
+
 test('a row that a node lacks is named, however busy it is', async () => {
-  const { onlyOn, startLoad, verifyWith } = await startSurvivors(bank);
+  const { onlyOn, verifyWith } = await startSurvivors(bank);
   onlyOn('n2', 'DELETE FROM stock');
-  startLoad('n1', sale);
+  onlyOn('n1', sellWithEachSyncEvent);
   expectExit(
     await verifyWith('--compare db1'),
     0,
