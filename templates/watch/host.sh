@@ -26,12 +26,16 @@ get_local_endpoint() {
   done
 }
 
-# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
+# Prints the earliest expiry of the given certificates, in epoch seconds. If one is unreadable, prints its path instead,
+# and fails.
 get_earliest_expiry() {
   local file not_after month day clock year timestamp expiry earliest=''
   local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
   for file in "$@"; do
-    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
+    if ! not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null); then
+      printf '%s\n' "${file}"
+      return 1
+    fi
     # Converted to ISO 8601, because the date of uutils does not read openssl's format.
     read -r month day clock year _ <<<"${not_after#notAfter=}"
     printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
@@ -47,7 +51,7 @@ check_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
   if ! expiry=$(get_earliest_expiry "$@"); then
-    add_check_result "${UNKNOWN}" "could not read an ${kind} certificate"
+    add_check_result "${UNKNOWN}" "could not read an ${kind} certificate${expiry:+ (${expiry})}"
     return
   fi
   days=$(((expiry - NOW) / DAY))

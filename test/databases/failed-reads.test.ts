@@ -144,6 +144,19 @@ test.for([
 });
 
 test.for([
+  ['a refused connection', 7, 'silent'],
+  ['a timeout', 28, 'silent'],
+  ['a damaged certificate', 58, 'silent'],
+  ['a full disk', 23, 'failed'],
+  ['too little memory', 27, 'failed'],
+] as const)('a server whose request ends with %s (curl %i) is %s', async ([, status, answer]) => {
+  const { call } = await startHost();
+  const probe = 'probe_api https://192.0.2.1:3000 || echo failed';
+  const result = await call('prepare', `${fail('with_timeout', status, '')}; ${probe}`);
+  expectExit(result, 0, new RegExp(`^${answer}$`, 'mu'));
+});
+
+test.for([
   ['parsing age header: unexpected intro', 'damaged'],
   ['failed to read intro: read /dev/stdin: connection reset by peer', 'unread'],
 ] as const)('a file whose header gives age the error "%s" is %s', async ([error, answer]) => {

@@ -118,7 +118,7 @@ assert_metric() {
   issue_certificate 20 "${data}/certificates/ca"
   assert_status_line 1 'expires in (19|20) days'
   head -n 2 "${data}/certificates/ca.crt" >"${data}/certificates/etcd-server.crt"
-  assert_status_line 3 'could not read an etcd certificate'
+  assert_status_line 3 'could not read an etcd certificate \(certificates/etcd-server.crt\)'
   assert_metric certificate_expiry_timestamp_seconds
 }
 

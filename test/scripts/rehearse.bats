@@ -32,6 +32,13 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
   refused 78 'MiB are needed' "${rehearse}"
 }
 
+@test "a backup with an invalid certificate names the file, instead of blaming etcd" {
+  WORLD_INTACT=yes build_world "${three}"
+  printf '%s\n' '-----BEGIN CERTIFICATE-----' 'AAAA' '-----END CERTIFICATE-----' >"$(here certificates/ca.crt)"
+  fault 'curl */health*' fail '77 '
+  refused 78 'ca.crt is not valid' "${save}"
+}
+
 @test "backups stop without quorum, and resume after an abandoned recovery" {
   world_for "${three}" 02-restore-on-host-1.sh
   refused 75 'has no leader, or does not answer' "${save}"

@@ -112,14 +112,24 @@ print_endpoint_if_listening() {
 # Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
 # hangs.
 http_request() {
-  local seconds="$1"
+  local seconds="$1" first_option="$2" ca_file="${3:-}"
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
-# killed.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
+# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
+# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
 is_http_or_network_error() {
   local status="$?"
-  ((status > 2 && status <= 124)) || return "${status}"
+  case "${status}" in
+    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
+    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
+    35 | 51 | 60) ;;                       # a failed TLS handshake
+    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
+    *) return "${status}" ;;
+  esac
 }

@@ -5,6 +5,7 @@
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
+    require_valid_certificates "${DATA_DIR}/certificates" # without them, a healthy etcd gives no answer either
     die_timed_out "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
       'run triage.sh; once the cluster is healthy, run this script again'
   fi

@@ -7,6 +7,10 @@ is_mutation() {
 
 respond() {
   parse_options "$@"
+  if [[ -n "${CACERT}" && ! -e "${CACERT}" ]]; then # as in curl 8.23; curl 7.88 notices it only once it has connected
+    echo 'curl: option --cacert: is badly used here' >&2
+    exit 2
+  fi
   [[ "${URL}" =~ ^(https?)://([^/]+)([^?]*)\??(.*)$ ]] || unsupported "URL ${URL}"
   SCHEME="${BASH_REMATCH[1]}" AUTHORITY="${BASH_REMATCH[2]}" ROUTE="${BASH_REMATCH[3]}" QUERY="${BASH_REMATCH[4]}"
   load cluster
