@@ -48,6 +48,7 @@ create_host() {
     ctl put /hosts/host-1 '{}'
     ctl put /databases/db1 'known value'
   } >"${WORK}/setup.log" 2>&1
+  wait_for_text_in_database_file 'known value'
 }
 
 # Prints a field of a record in plan-recovery/.

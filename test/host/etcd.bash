@@ -91,6 +91,12 @@ wait_for_leader() {
   for number in "$@"; do retry responds_with "${number}:2379/health" true; done
 }
 
+# etcd writes its database file up to 100 ms after it has acknowledged a write, and the scripts read that file.
+wait_for_text_in_database_file() {
+  local text="$1"
+  retry grep -qaF -- "${text}" "${DATA}/etcd/member/snap/db"
+}
+
 start_three_members() {
   local number
   ip link set lo up

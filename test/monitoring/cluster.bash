@@ -39,6 +39,7 @@ END
   start_three_members
   ca=$(get_ca_fingerprint)
   retry ctl put /token "PGEDGE-${ca}-1"
+  wait_for_text_in_database_file "PGEDGE-${ca}-1"
   revision=$(get_revision)
 }
 
