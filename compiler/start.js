@@ -1,10 +1,18 @@
 #!/usr/bin/env node
-// Starts the built program. JavaScript, because Node 20 runs no TypeScript. A clone is built when plan is first
-// run, so it also works where npm is set to run no scripts.
+// Starts the built program. JavaScript, because Node.js runs no TypeScript below node_modules. A clone is built when plan
+// is first run, so it also works where npm is set to run no scripts.
 
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+
+// npm only warns about `engines`, and an older Node.js would fail in the middle of a command.
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(
+    `plan: Node.js 26 or newer is needed, and this is ${process.versions.node}.\n`,
+  );
+  process.exit(2);
+}
 
 const program = new URL('../dist/cli.js', import.meta.url);
 if (!existsSync(program)) build(fileURLToPath(new URL('..', import.meta.url)));

@@ -101,14 +101,16 @@ check_modes() {
   done <<<"${modes}"
 }
 
-# Reviewers read each shared function, and the runtime, once. So every copy must be identical.
+# Reviewers read each shared function, and the runtime, once. So every copy must be identical. The check has a runtime
+# of its own.
 check_shared_functions() {
   local differences name path
   # shellcheck disable=SC2016  # an awk program
   differences=$(printf './%s\0' **/*.sh | xargs -0 awk '
-    function compare(name, text) {
-      if (!(name in first)) first[name] = text
-      else if (first[name] != text) print name, substr(file, 3)
+    function compare(name, text, key) {
+      key = (runtime != "" && file == "./check.sh" ? "check " : "") name
+      if (!(key in first)) first[key] = text
+      else if (first[key] != text) print name, substr(file, 3)
     }
     function finish_file() { if (runtime != "") compare("runtime", runtime) }
     FNR == 1 { finish_file(); file = FILENAME; shared = 0; name = text = runtime = "" }

@@ -8,14 +8,14 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { emitBundle, serializePlan } from '../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../compiler/bundle/deliver.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
 import { sha256 } from '../compiler/io/sha256.ts';
-import { buildPlans } from '../compiler/pipeline/compile.ts';
+import { emitBundle, serializePlan } from '../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../compiler/plan/build.ts';
 import { planDigest, toCanonicalJson } from '../compiler/plan/digest.ts';
 import type { Plan } from '../compiler/plan/ir.ts';
 import { readPlan } from '../compiler/plan/read.ts';
@@ -225,7 +225,7 @@ function expectReadable(
  * What is new to the templates in a plan: each place with the kind of value there, and each kind of script.
  * Plans without anything new give scripts that differ from earlier ones in letters and digits only.
  */
-function featuresOf({ cluster, recovery, quorum, scripts }: Plan): readonly string[] {
+function featuresOf({ cluster, recovery, quorum, steps }: Plan): readonly string[] {
   const walk = (value: unknown, place: string): readonly string[] => {
     if (Array.isArray(value)) {
       const size = `${place}: ${Math.min(value.length, 5)}`;
@@ -239,7 +239,7 @@ function featuresOf({ cluster, recovery, quorum, scripts }: Plan): readonly stri
   };
   return [
     ...walk({ cluster, recovery, verdict: quorum.verdict }, ''),
-    ...scripts.map(({ role, when }) => `${role} ${when}`),
+    ...steps.map(({ role, when }) => `${role} ${when}`),
   ];
 }
 
@@ -250,7 +250,7 @@ test('mutated inventories', { timeout: limit }, async () => {
   const planned = new Set<string>();
   const seen = new Set<string>();
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...inventories),
       fc.array(mutation, { minLength: 1, maxLength: 3 }),
       slips,
@@ -268,23 +268,23 @@ test('mutated inventories', { timeout: limit }, async () => {
         const inventory = sha256(JSON.stringify(parsed.inventory));
         if (planned.has(inventory)) return;
         planned.add(inventory);
-        const plans = buildPlans(parsed.inventory);
-        const [plan] = plans;
-        if (plan === undefined) throw new Error('accepted, and no plan');
+        const plan = buildPlan(parsed.inventory);
         expect(readPlan(serializePlan(plan), 'plan.json').ok).toBe(true);
         // A bundle takes ten times as long as all of this, so only those with something new in them.
         const features = featuresOf(plan).filter((each) => !seen.has(each));
         if (features.length === 0 && planned.size % 50 !== 0) return;
         for (const each of features) seen.add(each);
         emitted += 1;
-        const files = [...emitBundle(plans, text, templates)];
+        const files = [...emitBundle(plan, text, templates)];
         expect(files.flatMap(unquotedMarks)).toEqual([]);
         if (files.some((file) => file.path.endsWith('.sh') && file.text.includes(mark)))
           marked += 1;
         // Each takes a process or a disk, so not every time.
         if (emitted % 10 !== 0) return;
         // Scripts carry the same functions, so some of them are enough.
-        const scripts = files.filter(({ path }) => /^(0[1-4]|undo\/|recover|triage)/u.test(path));
+        const scripts = files.filter(({ path }) =>
+          /-1\/[1-4]-|^(rollback|recover|triage)/u.test(path),
+        );
         const all = scripts.map((file) => file.text).join('\n');
         expect(spawnSync('bash', ['-n'], { input: all, encoding: 'utf8' }).stderr).toBe('');
         await expectComplete(files);
@@ -327,15 +327,15 @@ function withoutChoices(text: string): string {
 
 test('mutated plans are rejected whatever their digest, and unchanged ones are accepted', {
   timeout: limit,
-}, () => {
-  const plans = inventories.flatMap((text) => {
+}, async () => {
+  const plans = inventories.map((text) => {
     const parsed = parseInventory(text, 'base.json');
     if (!parsed.ok) throw new Error('a base is refused');
-    return buildPlans(parsed.inventory).slice(0, 1).map(serializePlan);
+    return serializePlan(buildPlan(parsed.inventory));
   });
   for (const plan of plans) expect(readPlan(plan, 'base.json').ok).toBe(true);
   const codes = new Map<string, number>();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...plans),
       fc.array(mutation, { minLength: 1, maxLength: 3 }),

@@ -103,11 +103,12 @@ test('every function a script calls is defined in it', () => {
   const isFunctionName = (word: string) => /^(?!pg_)[a-z]+_\w+$/u.test(word);
   const known = new Set(parsed.flatMap(({ calls }) => [...calls.keys()]).filter(isFunctionName));
   expect(known.size).toBeGreaterThan(80);
-  const optionalHook = 'describe_consequences'; // the runtime calls it only where it is defined
+  // The runtime calls these only where they are defined.
+  const optionalHooks = ['describe_consequences', 'select_hosts'];
   const missing = parsed.flatMap(({ path, calls, words }) => {
     const commands = [...calls.values()].flat().map(({ words: [name = ''] }) => name);
     return [...commands.filter(isFunctionName), ...[...words].filter((word) => known.has(word))]
-      .filter((name) => !calls.has(name) && name !== optionalHook)
+      .filter((name) => !calls.has(name) && !optionalHooks.includes(name))
       .map((name) => `${path}: ${name}`);
   });
   expect(missing).toEqual([]);

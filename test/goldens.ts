@@ -12,20 +12,23 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { emitBundle } from '../compiler/bundle/bundle.ts';
+import { toJSONSchema } from 'zod';
 import { compareBundle } from '../compiler/bundle/compare.ts';
 import { buildCommandModel } from '../compiler/cli/command-model.ts';
 import { renderManPage } from '../compiler/cli/manual.ts';
 import { createProgram } from '../compiler/cli/program.ts';
 import type { Diagnostic } from '../compiler/diagnostics/diagnostic.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
-import { memoize } from '../compiler/emit/memoize.ts';
 import { getGeneratedSection } from '../compiler/emit/parts.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
 import { inventorySchema } from '../compiler/inventory/schema.ts';
-import { buildPlans } from '../compiler/pipeline/compile.ts';
+import { emitBundle } from '../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../compiler/plan/build.ts';
+import { restorePlanSchema } from '../compiler/plan/restore-plan.ts';
+import { selectExamples } from '../compiler/review/summary.ts';
+import { memoize } from '../compiler/text/memoize.ts';
 import { renderInventoryReference } from './tools/inventory-reference.ts';
 
 export const generated = fileURLToPath(new URL('../generated/', import.meta.url));
@@ -40,17 +43,17 @@ export function examples(): readonly string[] {
 /** The example that can be read as a whole. */
 const readable = 'three-servers-two-lost';
 
-/** What every example keeps. A pre-incident bundle has its documents for each server. */
-const keptDocuments = /^(?:inventory\.json|plan\.json|README\.md|RUNBOOK\.md)$/u;
+/** What every example keeps. */
+const keptDocuments = /^(?:inventory\.json|plan\.json|RUNBOOK\.md)$/u;
 
 /** The usual recovery, and monitoring. The checksums stand in for the files that are left out. */
 const keptInReadable =
-  /^(?:\d\d-.*\.sh|recover\.sh|SHA256SUMS|before\/(?:alerts\.yml|watch\.sh))$/u;
+  /^(?:check\.sh|host-1\/[1-48]-.*\.sh|host-2\/6-reattach\.sh|recover\.sh|SHA256SUMS|before\/(?:alerts\.yml|watch\.sh))$/u;
 
 /** What else an example keeps. The README compiles the second. */
 const keptIn: Readonly<Record<string, RegExp>> = {
   [readable]: keptInReadable,
-  'before-the-incident': /^(?:REVIEW\.md|SHA256SUMS)$/u,
+  'before-the-incident': /^(?:(?:README|REVIEW|AUDIT)\.md|bundle\.lock|SHA256SUMS)$/u,
 };
 
 /**
@@ -70,12 +73,11 @@ export async function committedOf(example: string): Promise<readonly EmittedFile
 function chooseExcerpts(example: string): ReadonlySet<string> {
   const firsts = new Map<string, { readonly example: string; readonly path: string }>();
   for (const name of [readable, ...examples()]) {
-    const plans = readExample(name).plans.filter(({ quorum }) => quorum.verdict === 'lost');
-    for (const { cluster, scripts } of plans) {
-      for (const { role, path } of scripts) {
-        const kind = `${cluster.orchestrator} ${role}`;
-        if (!firsts.has(kind)) firsts.set(kind, { example: name, path });
-      }
+    const { plan } = readExample(name);
+    if (plan.quorum.verdict !== 'lost') continue;
+    for (const { role, path } of selectExamples(plan)) {
+      const kind = `${plan.cluster.orchestrator} ${role}`;
+      if (!firsts.has(kind)) firsts.set(kind, { example: name, path });
     }
   }
   return new Set(
@@ -94,13 +96,13 @@ function readExample(example: string) {
   const text = readFileSync(join(generated, example, 'inventory.json'), 'utf8');
   const parsed = parseInventory(text, `generated/${example}/inventory.json`);
   if (!parsed.ok) throw new Error(formatDiagnostics(parsed.diagnostics, { colour: false }));
-  return { text, plans: buildPlans(parsed.inventory) };
+  return { text, plan: buildPlan(parsed.inventory) };
 }
 
 /** Compiles an example in memory, once. */
 export const bundleOf = memoize(async (example): Promise<readonly EmittedFile[]> => {
-  const { text, plans } = readExample(example);
-  return [...emitBundle(plans, text, loadTemplates())];
+  const { text, plan } = readExample(example);
+  return [...emitBundle(plan, text, loadTemplates())];
 });
 
 /** What is stale, missing or left over in an example's folder. */
@@ -126,6 +128,7 @@ export async function writeBundles(directory: string): Promise<void> {
 const documents: Readonly<Record<string, () => string>> = {
   '../templates/manual/inventory.md': renderInventoryReference,
   'inventory.schema.json': () => `${JSON.stringify(inventorySchema(), null, 2)}\n`,
+  'restore-plan.schema.json': () => `${JSON.stringify(toJSONSchema(restorePlanSchema), null, 2)}\n`,
   // Committed so that a package can be made without the dependencies.
   'plan.1': () => renderManPage(buildCommandModel(createProgram())),
 };
@@ -137,7 +140,7 @@ function staleDocuments(): readonly string[] {
   });
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   const [option, directory] = process.argv.slice(2);
   if (option === '--bundles' && directory !== undefined) {
     await writeBundles(directory);

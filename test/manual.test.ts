@@ -44,7 +44,7 @@ function findBrokenLinks(files: Files): readonly string[] {
 }
 
 test('the README and the manual link only to pages that are installed', () => {
-  expect(findBrokenLinks([readme, ...pages])).toEqual([]);
+  expect(findBrokenLinks([readme, read('CHANGELOG.md'), ...pages])).toEqual([]);
 });
 
 test("the README's figures are those of the manual's measurements", () => {

@@ -1,7 +1,13 @@
 #!/usr/bin/env bash
 # Unpacks packages of a Debian release into a directory, from the mirror that this machine uses. Nothing is
-# installed. Usage: test/packages.sh DIRECTORY RELEASE PACKAGE[=VERSION]...
+# installed. Usage: test/packages.sh [--with-dependencies] DIRECTORY RELEASE PACKAGE[=VERSION]...
 set -euo pipefail
+
+download=(download)
+if [[ "$1" == '--with-dependencies' ]]; then
+  download=(install --download-only --no-install-recommends -o Dir::State::status=/dev/null -o Debug::NoLocking=true)
+  shift
+fi
 
 exec {lock}<"${BASH_SOURCE[0]}"
 flock "${lock}" # tests that run side by side may want the same packages
@@ -19,7 +25,7 @@ apt=(apt-get -qq -o "Dir::Etc::sourcelist=${room}/sources.list" -o Dir::Etc::sou
   -o APT::Sandbox::User=root)
 "${apt[@]}" update
 cd "${room}/archives"
-"${apt[@]}" download "${@:3}"
+"${apt[@]}" "${download[@]}" "${@:3}"
 
 cd "${room}/root"
 for name in bin sbin lib lib64; do ln -s "usr/${name}" "${name}"; done

@@ -3,13 +3,15 @@
 
 import { spawnSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
-import { emitBundle, serializePlan } from '../compiler/bundle/bundle.ts';
 import type { HostState } from '../compiler/cluster/hosts.ts';
 import { loadTemplates, sh } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
-import { buildPlans } from '../compiler/pipeline/compile.ts';
-import type { Plan, Role, Script } from '../compiler/plan/ir.ts';
+import { emitBundle, serializePlan } from '../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../compiler/plan/build.ts';
+import type { Plan, Role } from '../compiler/plan/ir.ts';
+import { getScriptHost, getScriptRole } from '../compiler/plan/jobs.ts';
 import { readPlan } from '../compiler/plan/read.ts';
+import { listCommands } from '../compiler/plan/steps.ts';
 import { inventoryText, type World } from './compiler/inventories.ts';
 import { fc } from './tools/property.ts';
 
@@ -49,34 +51,29 @@ const worlds: fc.Arbitrary<World> = fc
     return { servers: [...survivors, ...states.slice(0, alive + extra)], clients, recovery, swarm };
   });
 
-function plansOf(text: string): readonly Plan[] {
+function planOf(text: string): Plan {
   const parsed = parseInventory(text, 'world.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  return buildPlans(parsed.inventory);
+  return buildPlan(parsed.inventory);
 }
 
-function everyPlan(check: (plan: Plan) => void, runs: number): void {
-  fc.assert(
-    fc.property(worlds, (world) => {
-      for (const plan of plansOf(inventoryText(world))) check(plan);
-    }),
+async function everyPlan(check: (plan: Plan) => void, runs: number): Promise<void> {
+  await fc.assert(
+    fc.property(worlds, (world) => check(planOf(inventoryText(world)))),
     { numRuns: runs },
   );
 }
 
-test('the order of hosts affects only the copy of the inventory', { tags: ['exhaustive'] }, () => {
-  const copies = /(^|\/)(inventory\.json|SHA256SUMS)$/u;
+test('the order of hosts affects only the copy of the inventory', {
+  tags: ['exhaustive'],
+}, async () => {
+  const copies = /(^|\/)(inventory\.json|bundle\.lock|SHA256SUMS)$/u;
   const files = (text: string) =>
-    [...emitBundle(plansOf(text), text, templates)].filter(({ path }) => !copies.test(path));
-  fc.assert(
-    fc.property(worlds, fc.integer(), (world, seed) => {
-      const shuffled = inventoryText(
-        world,
-        (hosts) =>
-          fc.sample(fc.shuffledSubarray([...hosts], { minLength: hosts.length }), {
-            seed,
-            numRuns: 1,
-          })[0] ?? [],
+    [...emitBundle(planOf(text), text, templates)].filter(({ path }) => !copies.test(path));
+  await fc.assert(
+    fc.property(worlds, fc.array(fc.nat(), { minLength: 16 }), (world, ranks) => {
+      const shuffled = inventoryText(world, (hosts) =>
+        hosts.toSorted((a, b) => (ranks[hosts.indexOf(a)] ?? 0) - (ranks[hosts.indexOf(b)] ?? 0)),
       );
       expect(files(shuffled)).toEqual(files(inventoryText(world)));
     }),
@@ -84,28 +81,26 @@ test('the order of hosts affects only the copy of the inventory', { tags: ['exha
   );
 });
 
-test('compile and emit produce the same files', { tags: ['exhaustive'] }, () => {
-  everyPlan((plan) => {
+test('compile and emit produce the same files', { tags: ['exhaustive'] }, async () => {
+  await everyPlan((plan) => {
     const read = readPlan(serializePlan(plan), 'plan.json');
     if (!read.ok) throw new Error(read.diagnostics.map(({ what }) => what).join('; '));
-    expect([...emitBundle([read.plan], null, templates)]).toEqual([
-      ...emitBundle([plan], null, templates),
+    expect([...emitBundle(read.plan, null, templates)]).toEqual([
+      ...emitBundle(plan, null, templates),
     ]);
   }, 10);
 });
 
-/** The scripts of the recovery, in the order of execution. */
-function orderOf({ scripts }: Plan): readonly Script[] {
-  return scripts.filter(({ order }) => order !== null);
-}
-
 /** Legal ids that look like parts of names. */
 const trickyIds: fc.Arbitrary<readonly string[]> = fc.uniqueArray(
   fc
-    .array(fc.constantFrom('a', 'b', '1', '01', '-', '--', '-on-', '-on-a', 'remove-a', 'start'), {
-      minLength: 1,
-      maxLength: 4,
-    })
+    .array(
+      fc.constantFrom('a', '1', '-', '-on-', 'before', 'databases', 'manual', 'tools', 'start'),
+      {
+        minLength: 1,
+        maxLength: 4,
+      },
+    )
     .map((parts) => parts.join(''))
     .filter((id) => /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/u.test(id)),
   { minLength: 9, maxLength: 9 },
@@ -123,73 +118,56 @@ function renamed(world: World, ids: readonly string[]): string {
   return JSON.stringify(inventory);
 }
 
-function everyNamedPlan(check: (plan: Plan) => void): void {
-  fc.assert(
-    fc.property(worlds, trickyIds, (world, ids) => {
-      for (const plan of plansOf(renamed(world, ids))) check(plan);
-    }),
+async function everyNamedPlan(check: (plan: Plan) => void): Promise<void> {
+  await fc.assert(
+    fc.property(worlds, trickyIds, (world, ids) => check(planOf(renamed(world, ids)))),
     { numRuns: 60 },
   );
 }
 
 describe('names', () => {
-  test('in each directory, scripts sort in execution order, numbered from 1 without gaps', () => {
-    everyNamedPlan((plan) => {
-      const turns = orderOf(plan);
-      expect(turns.map(({ order }) => order)).toEqual(turns.map((_, index) => index + 1));
-      for (const [folder, when] of [
-        ['', 'always'],
-        ['if-needed/', 'if-needed'],
-      ]) {
-        const names = turns
-          .filter((turn) => turn.when === when)
-          .map(({ path }) => path.slice(folder?.length));
-        expect(names).toEqual([...names].sort());
-        const width = Math.max(2, String(names.length).length);
-        for (const [index, name] of names.entries()) {
-          expect(name.slice(0, width + 1)).toBe(`${String(index + 1).padStart(width, '0')}-`);
-          expect(name).not.toContain('/');
-        }
-      }
+  test('no two scripts have the same path, which says what the script does and where', async () => {
+    await everyNamedPlan(({ scripts }) => {
+      expect(new Set(scripts.map(({ path }) => path)).size).toBe(scripts.length);
+      for (const { path, role, host } of scripts)
+        expect([getScriptRole(path), getScriptHost(path) ?? null]).toEqual([role, host]);
     });
   });
 
-  test('no two names are equal, and each ends with the host on which the script runs', () => {
-    everyNamedPlan((plan) => {
-      const turns = plan.scripts;
-      expect(new Set(turns.map(({ path }) => path)).size).toBe(turns.length);
-      for (const { path, host, subject } of turns) {
-        expect(path.endsWith(`${subject === host ? '' : `-${subject}`}-on-${host}.sh`)).toBe(true);
-      }
+  test('every command of a recovery runs a script of the bundle', async () => {
+    await everyNamedPlan((plan) => {
+      const paths = plan.scripts.map(({ path }) => path);
+      expect(listCommands(plan).filter(({ path }) => !paths.includes(path))).toEqual([]);
     });
   });
 
-  test('hosts are reattached before others are removed, removed before they join, and so on', () => {
+  test('hosts are reattached before others are removed, removed before they join, and so on', async () => {
     const stages: readonly (readonly Role[])[] = [
       ...([['prepare'], ['restore'], ['rewrite'], ['start']] as const),
       ...([['reattach'], ['remove'], ['join']] as const),
       ['client-swarm', 'client-clear', 'client-join'],
       ['clients'],
+      ['re-add'],
       ['verify'],
     ];
-    everyNamedPlan((plan) => {
-      const turns = orderOf(plan);
+    await everyNamedPlan((plan) => {
+      const turns = listCommands(plan);
       const reached = turns.map(({ role }) => stages.findIndex((roles) => roles.includes(role)));
       expect(reached).toEqual([...reached].sort((a, b) => a - b));
     });
   });
 });
 
-test('each host is removed, reattached or joined once, as its state requires', () => {
-  everyPlan((plan) => {
-    const turns = orderOf(plan);
+test('each host is removed, reattached or joined once, as its state requires', async () => {
+  await everyPlan((plan) => {
+    const turns = listCommands(plan);
     const guide = plan.recovery.rejoin === 'guide';
     for (const host of plan.cluster.hosts) {
       const ways = (...roles: readonly Role[]) =>
         turns
-          .filter(({ subject, role }) => subject === host.id && roles.includes(role))
+          .filter(({ target, role }) => target === host.id && roles.includes(role))
           .map(({ when }) => when);
-      if (host.id === plan.recovery.host) {
+      if (host.id === turns[0]?.host) {
         expect(ways('remove')).toEqual([]);
         continue;
       }
@@ -204,7 +182,7 @@ test('each host is removed, reattached or joined once, as its state requires', (
   }, 100);
 });
 
-test('quoted values survive a round trip through bash', () => {
+test('quoted values survive a round trip through bash', async () => {
   const tricky = fc.string({
     unit: fc.oneof(
       fc.constantFrom(
@@ -230,7 +208,7 @@ test('quoted values survive a round trip through bash', () => {
       fc.string({ unit: 'binary', minLength: 1, maxLength: 1 }),
     ),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(tricky, { maxLength: 20 }), (values) => {
       // Bash can hold everything but NUL.
       const held = values.map((value) => value.replaceAll('\0', ''));

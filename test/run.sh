@@ -91,7 +91,7 @@ run_package() {
 
 run_declarations() {
   announce 'declared changes that no test makes'
-  if test/tools/tsx test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
+  if test/tools/node test/changes/check.ts --unmatched; then count 1 0; else count 0 1; fi
 }
 
 bash test/prerequisites.sh
@@ -103,7 +103,7 @@ passed=0 failed=0 skipped=0 unloaded_files=0
 # Most checks keep only one processor busy, so the other compiles the bundles for the scripts' tests.
 if [[ "${only_part:-scripts}" == 'scripts' ]]; then
   export GENERATED="${PWD}/.cache/bundles"
-  test/tools/tsx test/goldens.ts --bundles "${GENERATED}" &
+  test/tools/node test/goldens.ts --bundles "${GENERATED}" &
   compiling=$!
 fi
 for part in "${parts[@]}"; do "run_${part}"; done

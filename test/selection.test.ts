@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { getKind, selectTests } from './selection/select.ts';
 
 test.each([
-  ['if-needed/01-remove-host-2-on-host-1.sh', 'remove'],
-  ['08-start-clients-on-host-1.sh', 'start-clients'],
+  ['host-1/5-remove.sh', 'remove'],
+  ['host-1/7-start-clients.sh', 'start-clients'],
   ['before/watch.sh', 'watch'],
 ])('%s is a script of the kind %s', (path, kind) => {
   expect(getKind(path)).toBe(kind);

@@ -87,18 +87,20 @@ test('power cuts go only with destroyed hosts', () => {
 test('a moment for a power cut has the same name in every attempt', () => {
   const log = (attempt: number) =>
     [
-      `== 2.2 Keep the old data in /data/plan-recovery/lab-host-1-4f2c-${attempt}/before`,
-      'run: mv etcd before',
-      'exit status 75',
-      `== 4.4 Announce recovery lab-host-1-4f2c-${attempt} to host-2`,
-      'exit status 0',
+      {
+        event: 'step',
+        title: `2.2 Keep the old data in /data/plan-recovery/lab-host-1-4f2c-${attempt}/before`,
+      },
+      { event: 'end', status: '75' },
+      { event: 'step', title: `4.4 Announce recovery lab-host-1-4f2c-${attempt} to host-2` },
+      { event: 'end', status: '0' },
     ]
-      .map((text) => `2027-01-04 03:00:00+0000  02.sh  ${text}\n`)
+      .map((event) => `2027-01-04 03:00:00+0000  restore@host-1:  ${JSON.stringify(event)}\n`)
       .join('');
   expect(findMoments(log(1))).toEqual([
-    '02.sh: 2.2 Keep the old data in /data/plan-recovery/RUN/before',
-    '02.sh: 4.4 Announce recovery RUN to host-2',
-    '02.sh: done',
+    'restore@host-1: 2.2 Keep the old data in /data/plan-recovery/RUN/before',
+    'restore@host-1: 4.4 Announce recovery RUN to host-2',
+    'restore@host-1: done',
   ]);
   expect(findMoments(log(12))).toEqual(findMoments(log(1)));
 });

@@ -22,6 +22,15 @@ export interface BashFunction extends References {
 /** The first line of a variable that library.ts makes of an SQL file. The text ends with the line `SQL`. */
 const sqlDefinition = /^IFS= read -rd '' (SQL_\w+) <<'SQL'/u;
 
+/** The outline of each function that has been parsed, by its text. Most functions are in many scripts. */
+const outlines = new Map<string, Outline>();
+
+/** The outline of any piece of bash. Its offsets may refer to the file that a function came from. */
+export function getOutline(code: string): readonly Outline[] {
+  const known = outlines.get(code);
+  return known === undefined ? parseOutline(code) : [known];
+}
+
 /** The top-level functions of a bash file, in order. An `SQL_` variable is linked like a function, and counts as one. */
 export function parseFunctions(source: string): readonly BashFunction[] {
   const lines = source.split('\n');
@@ -35,6 +44,7 @@ export function parseFunctions(source: string): readonly BashFunction[] {
     const code = source.slice(outline.start, end);
     const lastLine = outline.line + code.split('\n').length - 1;
     const text = lines.slice(line - 1, lastLine).join('\n');
+    if (!outlines.has(text)) outlines.set(text, outline);
     const getReferences = once(() => collectReferences([outline], code));
     return {
       name,
@@ -55,19 +65,20 @@ export function findReferences(source: string): References {
   return collectReferences(parseOutline(source), source);
 }
 
-/** The names of the definitions to which a word may refer: the word itself, and the `SQL_` variables in it. */
+/** The names of the definitions to which a word may refer: the word itself, or the `SQL_` variables in it. */
 export function listNames(word: string): readonly string[] {
-  return [word, ...(word.match(/(?<=\$\{)SQL_\w+/gu) ?? [])];
+  return /^\w+$/u.test(word) ? [word] : (word.match(/(?<=\$\{)SQL_\w+/gu) ?? []);
 }
 
 function collectReferences(outline: readonly Outline[], code: string): References {
-  const words = flatten(outline).flatMap((node) =>
-    node.kind === 'word' ? listNames(node.text) : [],
-  );
+  const words = new Set<string>();
+  for (const node of flatten(outline)) {
+    if (node.kind === 'word') for (const name of listNames(node.text)) words.add(name);
+  }
   // Scripts always write ${NAME}, except in arithmetic.
   const expansions = code.replace(/^\s*#.*$/gmu, '').match(/\$\{[#!]?\w+|\(\(.*\)\)/gu) ?? [];
   return {
-    words: new Set(words),
+    words,
     variables: new Set(expansions.join(' ').match(/\b[A-Z][A-Z0-9_]*\b/gu)),
   };
 }
@@ -80,7 +91,7 @@ export function selectFunctions(
   const byName = new Map(library.map((each) => [each.name, each]));
   const reached = new Set(words);
   for (const word of reached) {
-    for (const called of byName.get(word)?.words ?? []) reached.add(called);
+    for (const called of byName.get(word)?.words ?? []) if (byName.has(called)) reached.add(called);
   }
   return library.filter(({ name }) => reached.has(name));
 }

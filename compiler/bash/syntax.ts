@@ -8,6 +8,7 @@ import {
   type SyntaxNode,
   type Word,
 } from 'unbash';
+import { memoizeLast } from '../text/memoize.ts';
 
 export interface Comment {
   /** Without the leading `# `. */
@@ -29,7 +30,7 @@ interface Commented extends Span {
 
 export type Outline =
   | (Commented & { readonly kind: 'function'; readonly name: string })
-  | (Commented & { readonly kind: 'statement' })
+  | (Commented & { readonly kind: 'statement'; readonly isIf: boolean })
   | (Span & { readonly kind: 'loop'; readonly variable: string; readonly words: readonly Word[] })
   | (Span & {
       readonly kind: 'command';
@@ -40,7 +41,8 @@ export type Outline =
   | (Span & { readonly kind: 'output'; readonly target: Word })
   | (Span & { readonly kind: 'word'; readonly text: string });
 
-export function parseOutline(source: string): readonly Outline[] {
+/** The linker asks several questions about one source in a row, so the latest outline is kept. */
+export const parseOutline = memoizeLast((source): readonly Outline[] => {
   const lines = source.split('\n');
   const getPosition = createLocator(lines);
 
@@ -54,56 +56,52 @@ export function parseOutline(source: string): readonly Outline[] {
     return { comments, line };
   };
 
-  const convertChildren = (node: SyntaxNode) => {
-    const children: Outline[] = [];
-    forEachChild(node, (child) => void children.push(...convert(child)));
+  const convertChildren = (node: SyntaxNode, children: Outline[] = []) => {
+    forEachChild(node, (child) => convert(child, children));
     return children;
   };
 
-  const convert = (node: SyntaxNode): readonly Outline[] => {
+  /** Adds the node to `siblings`. A node that the outline has no kind for adds its children instead. */
+  const convert = (node: SyntaxNode, siblings: Outline[]): void => {
+    const { pos: start, end } = node;
     if (node.type === 'Function') {
       // Splitting a script into its functions does not need their bodies.
       const getChildren = once(() => convertChildren(node));
-      const definition = {
+      siblings.push({
+        kind: 'function',
         name: node.name.value,
-        start: node.pos,
-        end: node.end,
-        ...getComments(node.pos),
-      };
-      return [
-        {
-          kind: 'function',
-          ...definition,
-          get children() {
-            return getChildren();
-          },
+        start,
+        end,
+        ...getComments(start),
+        get children() {
+          return getChildren();
         },
-      ];
-    }
-    const children = convertChildren(node);
-    const span = { start: node.pos, end: node.end, children };
-    switch (node.type) {
-      case 'Statement':
-        if (node.command.type === 'Function') return children;
-        return [{ kind: 'statement', ...getComments(node.pos), ...span }];
-      case 'For':
-        return [{ kind: 'loop', variable: node.name.value, words: node.wordlist ?? [], ...span }];
-      case 'Command': {
-        const parts = [...node.prefix, ...(node.name ? [node.name] : []), ...node.args];
-        const words = parts.filter((part) => part.type === 'Word');
-        const assignments = parts.filter((part) => part.type === 'Assignment');
-        return [{ kind: 'command', words, assignments, ...span }];
-      }
-      case 'Redirect':
-        return isOutput(node) ? [{ kind: 'output', target: node.target, ...span }] : children;
-      case 'Word':
-        return [{ kind: 'word', text: node.text, ...span }];
-      default:
-        return children;
+      });
+    } else if (node.type === 'Statement' && node.command.type !== 'Function') {
+      const { comments, line } = getComments(start);
+      const isIf = source.startsWith('if ', start);
+      const children = convertChildren(node);
+      siblings.push({ kind: 'statement', start, end, children, comments, line, isIf });
+    } else if (node.type === 'For') {
+      const [variable, words] = [node.name.value, node.wordlist ?? []];
+      siblings.push({ kind: 'loop', start, end, children: convertChildren(node), variable, words });
+    } else if (node.type === 'Command') {
+      const parts = [...node.prefix, ...(node.name ? [node.name] : []), ...node.args];
+      const words = parts.filter((part) => part.type === 'Word');
+      const assignments = parts.filter((part) => part.type === 'Assignment');
+      const children = convertChildren(node);
+      siblings.push({ kind: 'command', start, end, children, words, assignments });
+    } else if (node.type === 'Redirect' && isOutput(node)) {
+      const children = convertChildren(node);
+      siblings.push({ kind: 'output', start, end, children, target: node.target });
+    } else if (node.type === 'Word') {
+      siblings.push({ kind: 'word', start, end, children: convertChildren(node), text: node.text });
+    } else {
+      convertChildren(node, siblings);
     }
   };
-  return convert(parse(source));
-}
+  return convertChildren(parse(source));
+});
 
 /** Computes a value when it is first needed. */
 export function once<Value extends object>(compute: () => Value): () => Value {

@@ -1,10 +1,16 @@
 // Compares a bundle on disk, byte for byte, with freshly compiled files.
 
 import { readFileSync } from 'node:fs';
-import { basename, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { toCanonicalJson } from '../plan/digest.ts';
-import { type Contents, checkLineEndings, getFileBytes, manifestName } from './bundle.ts';
+import {
+  type Contents,
+  checkLineEndings,
+  getFileBytes,
+  lockName,
+  manifestName,
+} from './manifest.ts';
 import { findModeProblems, modeAdvice } from './modes.ts';
 import { getMode, isDirectory, isFile, listEntries } from './tree.ts';
 
@@ -62,12 +68,12 @@ export function compareBundle(
 
 /** Whether this file differs only because the inventory has been reformatted. */
 function isOnlyLayout(path: string, text: string, found: Buffer): boolean {
-  if (basename(path) === manifestName) {
+  if (path === manifestName || path === lockName) {
     const others = (sums: string) =>
-      sums.split('\n').filter((line) => !/(?:\/|\s)(?:inventory\.json|SHA256SUMS)$/u.test(line));
-    return others(text).join('\n') === others(found.toString()).join('\n');
+      sums.replace(/^.* (?:inventory\.json|bundle\.lock)$|^files sha256:.*/gmu, '');
+    return others(text) === others(found.toString());
   }
-  if (basename(path) !== 'inventory.json') return false;
+  if (path !== 'inventory.json') return false;
   try {
     return toCanonicalJson(JSON.parse(found.toString())) === toCanonicalJson(JSON.parse(text));
   } catch {

@@ -12,9 +12,10 @@ import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
 import { formatNumber, planFormat } from '../plan/format.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
-import { type Contents, manifestName } from './bundle.ts';
 import { compareBundle } from './compare.ts';
-import { findOmittedScripts, findPlans, type ScriptHosts } from './detect.ts';
+import { findOmittedScripts, findPlan } from './detect.ts';
+import type { ScriptHosts } from './holders.ts';
+import { type Contents, manifestName } from './manifest.ts';
 import { openStagingArea, type StagingArea } from './staging.ts';
 import { checkDestination, type Published, publishBundle, stageFiles } from './write.ts';
 
@@ -93,7 +94,7 @@ async function compareWithExisting(
 
 /** Reports a bundle from another release with one diagnostic, because every one of its files would differ. */
 function checkRelease(directory: string): Diagnostic | null {
-  const [plan] = findPlans(directory).values();
+  const plan = findPlan(directory)?.plan;
   if (plan === undefined) return null;
   const { format, compiler = 'an earlier release' } = asRecord(plan);
   if (format === planFormat && compiler === getRelease()) return null;

@@ -1,35 +1,37 @@
-// Recognizes bundles from any release and maps their scripts to hosts.
+// Recognizes bundles from any release.
 
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { listEarlierPlanPaths } from '../earlier/bundles.ts';
 import { asRecord } from '../io/json.ts';
 import { formatNumber } from '../plan/format.ts';
 import { bundledTools } from '../tools/tool.ts';
-import { manifestName, readManifest } from './bundle.ts';
-import { findOmittedFiles, mapHolders } from './holders.ts';
+import { findOmittedFiles, mapHolders, type ScriptHosts } from './holders.ts';
+import { manifestName, readManifest } from './manifest.ts';
 import { exists, isDirectory, isFile } from './tree.ts';
 
-/**
- * Returns the raw plans keyed by directory prefix: `HOST/` in a pre-incident bundle, otherwise the
- * empty string.
- */
-export function findPlans(directory: string): ReadonlyMap<string, unknown> {
-  if (!isDirectory(directory)) return new Map();
-  const folders = isFile(join(directory, 'plan.json')) ? [''] : readdirSync(directory);
-  return new Map(
-    folders.flatMap((name) => {
-      const file = join(directory, name, 'plan.json');
-      const plan = isFile(file) ? readJsonFile(file) : null;
-      const { host } = asRecord(asRecord(plan).recovery);
-      const isPlan = formatNumber(asRecord(plan).format) !== null && typeof host === 'string';
-      return isPlan && (name === '' || name === host) ? [[name && `${name}/`, plan] as const] : [];
-    }),
-  );
+/** Returns the plan of a bundle as it is stored, or null if the directory has none. */
+export function findPlan(
+  directory: string,
+): { readonly file: string; readonly plan: unknown } | null {
+  if (!isDirectory(directory)) return null;
+  const paths = isFile(join(directory, 'plan.json'))
+    ? ['plan.json']
+    : listEarlierPlanPaths(readdirSync(directory).map((name) => `${name}/plan.json`));
+  for (const path of paths) {
+    const file = join(directory, path);
+    const plan = isFile(file) ? readJsonFile(file) : null;
+    const { format, recovery } = asRecord(plan);
+    const { host } = asRecord(recovery);
+    const isPlan = formatNumber(format) !== null && host !== undefined;
+    if (isPlan && ['plan.json', `${host}/plan.json`].includes(path)) return { file, plan };
+  }
+  return null;
 }
 
 /** Whether a directory is a bundle. A SHA256SUMS file is not enough, because unrelated directories have one too. */
 export function isBundle(directory: string): boolean {
-  return isFile(join(directory, manifestName)) && findPlans(directory).size > 0;
+  return isFile(join(directory, manifestName)) && findPlan(directory) !== null;
 }
 
 /** Infers the `--lost` and `--tools` options that a bundle was compiled with. */
@@ -39,7 +41,7 @@ export function inferCompileOptions(directory: string) {
       const { id, state } = asRecord(host);
       return state === 'lost' ? [String(id)] : [];
     });
-  const [plan] = findPlans(directory).values();
+  const plan = findPlan(directory)?.plan;
   const declared = lostIn(asRecord(readJsonFile(join(directory, 'inventory.json'))).hosts);
   const lost = lostIn(asRecord(asRecord(plan).cluster).hosts);
   return {
@@ -48,30 +50,11 @@ export function inferCompileOptions(directory: string) {
   };
 }
 
-/** Maps each script path to the host it runs on. */
-export type ScriptHosts = ReadonlyMap<string, string>;
-
-/** Plan formats nest scripts differently, but each script has a `path` and a `host`. */
-export function mapScriptHosts(plan: unknown, folder = ''): ScriptHosts {
-  const hosts = new Map<string, string>();
-  const search = (value: unknown): void => {
-    if (typeof value !== 'object' || value === null) return;
-    if ('path' in value && 'host' in value) hosts.set(`${folder}${value.path}`, String(value.host));
-    else for (const inner of Object.values(value)) search(inner);
-  };
-  search(plan);
-  return hosts;
-}
-
 /** The files that an unpacked per-host archive leaves out, with the hosts they are for. */
 export function findOmittedScripts(directory: string): ScriptHosts {
   if (!isBundle(directory)) return new Map();
-  const scripts = [...findPlans(directory)].flatMap(([folder, plan]) => [
-    ...mapScriptHosts(plan, folder),
-  ]);
   const manifest = readManifest(readFileSync(join(directory, manifestName), 'utf8')) ?? [];
-  const paths = [...scripts.map(([path]) => path), ...manifest.map(({ path }) => path)];
-  const holders = mapHolders(paths, new Map(scripts));
+  const holders = mapHolders(manifest.map(({ path }) => path));
   return findOmittedFiles(holders, (path) => exists(join(directory, path)));
 }
 

@@ -1,40 +1,24 @@
 // Decides which files of a bundle go into the archive of which host. bundle.sh applies the same rule.
 
-import type { ScriptHosts } from './detect.ts';
+import { getScriptHost } from '../plan/jobs.ts';
 
-const reviewPage = /(?:^|\/)REVIEW\.html$/u;
-
-/**
- * Matches the documents and utilities in one recovery host's folder of a pre-incident bundle. Client hosts do not need
- * them, because the top level has its own version of each.
- */
-const planDocument =
-  /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
+/** Maps each script path to the host it runs on. */
+export type ScriptHosts = ReadonlyMap<string, string>;
 
 /** Who needs a file. */
 export type Holder =
   | { readonly kind: 'everyone' }
   /** Only the complete archive contains the file. */
   | { readonly kind: 'reviewer' }
-  /** `host` is the host that runs the script, or the recovery host whose folder contains the document. */
+  /** Only bundles of earlier releases have documents, which every server gets. */
   | { readonly kind: 'script' | 'document'; readonly host: string };
 
-export function mapHolders(
-  paths: readonly string[],
-  scripts: ScriptHosts,
-): ReadonlyMap<string, Holder> {
-  // Releases without REVIEW.html have a review.sh that expects every document on every host, so their documents are not
-  // divided.
-  const isDivided = paths.includes('REVIEW.html');
+/** A host gets everything but the folders of other hosts, and the audit's copy of the code. */
+export function mapHolders(paths: readonly string[]): ReadonlyMap<string, Holder> {
   const getHolder = (path: string): Holder => {
-    const host = scripts.get(path);
+    const host = getScriptHost(path);
     if (host !== undefined) return { kind: 'script', host };
-    if (!isDivided) return { kind: 'everyone' };
-    if (reviewPage.test(path)) return { kind: 'reviewer' };
-    const [, recoveryHost] = planDocument.exec(path) ?? [];
-    return recoveryHost === undefined
-      ? { kind: 'everyone' }
-      : { kind: 'document', host: recoveryHost };
+    return { kind: path === 'AUDIT.html' ? 'reviewer' : 'everyone' };
   };
   return new Map(paths.map((path) => [path, getHolder(path)]));
 }

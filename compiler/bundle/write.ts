@@ -14,8 +14,8 @@ import { basename, dirname, join, resolve, sep } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { sha256 } from '../io/sha256.ts';
-import { type Contents, getFileBytes, manifestName } from './bundle.ts';
 import { findEnclosingBundle, isBundle } from './detect.ts';
+import { type Contents, getFileBytes, manifestName } from './manifest.ts';
 import { exists, listEntries } from './tree.ts';
 
 /** Returns a diagnostic if the target cannot safely be replaced. */

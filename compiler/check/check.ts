@@ -1,8 +1,10 @@
-// Runs `bash -n` and ShellCheck on a staged bundle.
+// Runs `bash -n` and ShellCheck on a staged bundle, and proves that its check script is read-only.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import { getScriptRole } from '../plan/jobs.ts';
 import { checkSyntax } from './bash.ts';
 import { resolveShellcheck } from './find-shellcheck.ts';
+import { checkReadOnly } from './read-only.ts';
 import { readDistinctScripts } from './shapes.ts';
 import { type Linter, lintScripts } from './shellcheck.ts';
 
@@ -29,7 +31,11 @@ export async function checkScripts(
   checks: Checks & { readonly tempDir?: string },
 ): Promise<CheckResult> {
   const all = paths.filter((path) => path.endsWith('.sh'));
-  const scripts = readDistinctScripts(directory, all).map(({ path }) => path);
+  const distinct = readDistinctScripts(directory, all);
+  const scripts = distinct.map(({ path }) => path);
+  const changes = distinct
+    .filter(({ path }) => getScriptRole(path) === 'check')
+    .flatMap(({ path, text }) => checkReadOnly(path, text));
   checks.progress(`Checking the syntax of ${all.length} scripts`);
   const syntax = await checkSyntax(directory, scripts);
   const { linter, findings } = await lintScripts(directory, scripts, {
@@ -45,7 +51,7 @@ export async function checkScripts(
   return {
     linter: syntax.ok ? linter : { ...linter, unchecked: syntax.reason },
     linted: linter.found,
-    diagnostics: [...(syntax.ok ? syntax.findings : []), ...findings, ...missing],
+    diagnostics: [...(syntax.ok ? syntax.findings : []), ...changes, ...findings, ...missing],
   };
 }
 

@@ -3,8 +3,8 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { memoize } from '../emit/memoize.ts';
 import { arrayConstant, getGeneratedSection } from '../emit/parts.ts';
+import { memoize } from '../text/memoize.ts';
 
 export interface ScriptText {
   readonly path: string;

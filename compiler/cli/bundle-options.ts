@@ -1,6 +1,5 @@
 // Lint options and result output shared by the commands that write a bundle.
 
-import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { Replaced } from '../bundle/write.ts';
@@ -73,12 +72,6 @@ const stateLabels = {
   same: 'matches this inventory',
 } as const;
 
-/** A pre-incident bundle starts at its README, which links to each runbook. */
-function findEntryDocument(directory: string): string {
-  const choice = join(directory, 'README.md');
-  return existsSync(choice) ? choice : join(directory, 'RUNBOOK.md');
-}
-
 function formatReplaced({ manifest, keptAs }: Replaced, directory: string): readonly string[] {
   const old = join(dirname(directory), keptAs);
   return [
@@ -97,7 +90,7 @@ export function formatBundleResult(result: NonNullable<CompileResult['result']>)
       plans.length > 1 ? `possible recovery hosts: ${hosts}` : `recovery host ${hosts}: ${because}`,
     ]);
   lines.push(
-    `${directory}: ${pluralize(scripts, 'per-host script')}, ${pluralize(files, 'file')}, ${stateLabels[result.state]}${describeAbsentHosts(result.absent)}`,
+    `${directory}: ${pluralize(scripts, 'recovery script')}, ${pluralize(files, 'file')}, ${stateLabels[result.state]}${describeAbsentHosts(result.absent)}`,
   );
   if (result.replaced !== null) lines.push(...formatReplaced(result.replaced, directory));
   lines.push(
@@ -112,7 +105,7 @@ export function formatBundleResult(result: NonNullable<CompileResult['result']>)
         ? `linted with ShellCheck ${result.lint.version} (${result.lint.from}): generated sections only`
         : `NOT LINTED: ${result.lint.found ? 'not requested' : result.lint.because}`,
       ...(result.lint.unchecked === undefined ? [] : [result.lint.unchecked]),
-      `read ${findEntryDocument(directory)}`,
+      `read ${join(directory, 'README.md')}`,
     );
   }
   lines.push(`SHA256SUMS sha256:${result.manifest} (keep a copy outside the bundle)`);

@@ -67,6 +67,8 @@ async function run(
 
 /** Omits the problems, which are printed as diagnostics. */
 function formatChoice({ comparison, bundle }: NonNullable<Choice['result']>): string {
-  const lines = comparison.lines.filter((line) => !line.startsWith('ERROR: '));
+  const lines = comparison.lines.filter(
+    (line) => !comparison.problems.some((problem) => line.endsWith(problem)),
+  );
   return `${lines.join('\n')}\n${bundle === null ? '' : formatBundleResult(bundle)}`;
 }

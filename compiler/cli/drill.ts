@@ -13,9 +13,9 @@ export function drillCommand(): Command {
     .addOption(
       new Option(
         '--situation <name>',
-        'whether the lost servers return, are destroyed, or leave only a backup',
+        'whether the lost servers return, are destroyed, leave only a backup, or ran on behind a partition',
       )
-        .choices(['return', 'destroyed', 'backup'])
+        .choices(['return', 'destroyed', 'backup', 'partition'])
         .default('return'),
     )
     .option('--lost <ids>', 'comma-separated hosts or zones to lose', parseIdList)
@@ -25,6 +25,8 @@ export function drillCommand(): Command {
     examples: {
       'plan drill inventory.json': 'get a shell on a simulated survivor',
       'plan drill inventory.json --situation destroyed': 'practise replacing hosts',
+      'plan drill inventory.json --situation partition':
+        'practise choosing between diverged instances',
       'plan drill inventory.json --lost frankfurt --logs drill-logs':
         'practise the loss of a zone, and keep the logs',
       'plan drill recovery --play': 'watch the scripts of a reviewed bundle run',

@@ -83,11 +83,12 @@ function formatCodes(summaries: readonly ReturnType<typeof summarizeCode>[]): st
     .join('');
 }
 
-/** A pre-incident bundle has a plan for each recovery host. This explains the first, and names the others. */
 async function explainPlan(path: string, options: OutputOptions): Promise<void> {
-  const { listPlanFiles, readPlanFile } = await import('../pipeline/compile.ts');
-  const [file = path, ...others] = listPlanFiles(path);
-  const read = await readPlanFile(file);
+  const [{ findPlan }, { readPlanFile }] = await Promise.all([
+    import('../bundle/detect.ts'),
+    import('../pipeline/compile.ts'),
+  ]);
+  const read = await readPlanFile(findPlan(path)?.file ?? path);
   if (!read.ok) {
     await printReport(read.report, options);
     return;
@@ -100,14 +101,15 @@ async function explainPlan(path: string, options: OutputOptions): Promise<void> 
   if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
   print(`${read.plan.name}: ${read.plan.quorum.words}\n`);
   for (const row of result) print(formatStep(row));
-  if (others.length > 0) print(`\nFor another recovery host, explain: ${others.join(', ')}\n`);
+  if (read.plan.recovery.host === null)
+    print('\nAny server can be the recovery host. This list takes the first.\n');
 }
 
 function formatStep({ guide, title, scripts, because }: GuideRow): string {
   const lines = [
     `\n${guide.padEnd(5)} ${title}`,
-    ...scripts.map(({ path, when, host }) => {
-      return `      ${path} on ${host}${when === 'always' ? '' : ` (${when})`}`;
+    ...scripts.map(({ path, options, when, host }) => {
+      return `      ${[path, ...options].join(' ')} on ${host}${when === 'always' ? '' : ` (${when})`}`;
     }),
     ...because.map((reason) => `      skipped: ${reason}`),
   ];

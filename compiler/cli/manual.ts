@@ -51,9 +51,10 @@ const workflow = {
 
 const files = {
   'inventory.json': 'The cluster description. "plan schema" lists its keys.',
-  'BUNDLE/RUNBOOK.md, BUNDLE/plan.json':
-    'Operator instructions and the compiled plan. A pre-incident bundle has both in a directory for each possible recovery host.',
-  'BUNDLE/REVIEW.md': 'The review checklist.',
+  'BUNDLE/RUNBOOK.md, BUNDLE/plan.json': 'Operator instructions and the compiled plan.',
+  'BUNDLE/HOST/': 'The scripts that run on that host, numbered by phase.',
+  'BUNDLE/REVIEW.md, BUNDLE/AUDIT.md': "The cluster's review, and the audit of the code.",
+  'BUNDLE/bundle.lock': 'The values, changes and digests of the bundle, to keep in git.',
   'BUNDLE/SHA256SUMS': 'Checksums of all other files.',
   'DATA_DIRECTORY/plan-recovery/':
     'On each host: the log, the recovery state and the data saved for rollback.',

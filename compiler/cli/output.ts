@@ -4,6 +4,7 @@ import { type Command, Option } from 'commander';
 import { type Diagnostic, limitDiagnostics } from '../diagnostics/diagnostic.ts';
 import type { Report } from '../diagnostics/result.ts';
 import { escapeInvisible } from '../text/characters.ts';
+import { maskUrlPasswords } from '../text/passwords.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { colourOn } from './terminal.ts';
 
@@ -30,9 +31,10 @@ const reportFormat = 'report/1';
 
 /**
  * Writes to standard output. Control characters are escaped on a terminal, because the text may
- * come from untrusted files.
+ * come from untrusted files. A stored plan can have a password in a URL, which must not reach a log.
  */
-export function print(text: string): void {
+export function print(given: string): void {
+  const text = maskUrlPasswords(given);
   process.stdout.write(
     process.stdout.isTTY ? text.split('\n').map(escapeInvisible).join('\n') : text,
   );

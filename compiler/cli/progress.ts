@@ -1,5 +1,6 @@
 // A progress line with elapsed time, shown only on a terminal.
 
+import ora from 'ora';
 import { canRewrite } from './terminal.ts';
 
 export interface ProgressLine {
@@ -7,35 +8,22 @@ export interface ProgressLine {
   readonly clear: () => void;
 }
 
-type Terminal = Pick<typeof process.stderr, 'isTTY' | 'write' | 'columns'>;
-
 /** A line on standard error. It does nothing unless that is a terminal. */
-export function progressLine(stream: Terminal = process.stderr): ProgressLine {
-  if (!canRewrite(stream)) return { show: () => {}, clear: () => {} };
-  let began = 0;
-  let current = '';
-  let timer: NodeJS.Timeout | null = null;
-  const draw = () => {
-    const seconds = Math.floor((performance.now() - began) / 1000);
-    const text = `${current} (${seconds} s)`;
-    // The text is truncated to the terminal's width, because a line that has wrapped cannot be erased.
-    stream.write(`\r${text.slice(0, Math.max(1, (stream.columns || 80) - 1))}\u001b[K`);
+export function progressLine(): ProgressLine {
+  const began = performance.now();
+  // The cursor and the keyboard are left alone, so that Ctrl-C ends plan at once, and ssh-keygen can ask for a passphrase.
+  const spinner = ora({
+    // On a terminal that reports no width, ora would erase lines without end.
+    isSilent: !canRewrite(process.stderr) || process.stderr.columns === 0,
+    isEnabled: true,
+    hideCursor: false,
+    discardStdin: false,
+    color: false,
+    spinner: { frames: [''], interval: 1000 },
+    suffixText: () => `(${Math.floor((performance.now() - began) / 1000)} s)`,
+  });
+  return {
+    show: (doing) => void spinner.stop().start(doing),
+    clear: () => void spinner.stop(),
   };
-  const clear = () => {
-    if (timer === null) return;
-    clearInterval(timer);
-    timer = null;
-    process.off('exit', clear);
-    stream.write('\r\u001b[K');
-  };
-  const show = (doing: string) => {
-    if (timer === null) {
-      began = performance.now();
-      timer = setInterval(draw, 1000).unref();
-      process.on('exit', clear);
-    }
-    current = doing;
-    draw();
-  };
-  return { show, clear };
 }

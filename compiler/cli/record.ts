@@ -3,7 +3,7 @@
 import { Command } from 'commander';
 import { hasErrors } from '../diagnostics/diagnostic.ts';
 import { reportCannotRun } from '../diagnostics/result.ts';
-import { inputName, logLimit, readInputTexts } from '../io/read.ts';
+import { inputName, logInput, readInputTexts } from '../io/read.ts';
 import { setHelp } from './help.ts';
 import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
 
@@ -24,7 +24,7 @@ async function run(files: readonly string[], options: OutputOptions): Promise<vo
     import('../record/read.ts'),
     import('../record/timeline.ts'),
   ]);
-  const inputs = await readInputTexts(files, logLimit);
+  const inputs = await readInputTexts(files, logInput);
   if (!inputs.ok) {
     await printReport(reportCannotRun(inputs.diagnostics), options);
     return;

@@ -19,7 +19,7 @@ export function reviewCommand(): Command {
     .option('--known <file>', 'list only code whose digest is not in this file', parseSingleValue)
     .option(
       '--digests',
-      'print the digest of every main section, function, other executable file and client host, for --known',
+      'print the digest of every main section, function, other executable file, setting and host, for --known',
     )
     .option(
       '--subject <name>',
@@ -41,7 +41,7 @@ export function reviewCommand(): Command {
       2: 'could not run',
     },
     remark:
-      '--known ignores documents such as the runbook, and the inventory digest embedded in each script. After a change to the inventory alone, use "plan diff" instead.',
+      '--known ignores documents such as the runbook. It lists a changed setting or host once, and not in every script that has its value.',
   });
 }
 
@@ -51,17 +51,11 @@ async function run(directory: string, options: ReviewOptions, command: Command):
   if (subject !== undefined && !digests) exitWithUsage(command, '--subject needs --digests');
   if (usual && known !== null && !digests)
     exitWithUsage(command, '--known checks all of the code, so leave out --usual');
-  const { expandSubject, formatDigests, formatReview, listSubjects } = await import(
-    '../review/format-review.ts'
-  );
+  const { formatDigests, formatReview, listSubjects } = await import('../review/format-review.ts');
   const { reviewBundle } = await import('../review/review.ts');
   const reviewed = await reviewBundle(directory, known);
   const { diagnostics, result } = reviewed;
-  if (
-    subject !== undefined &&
-    result !== null &&
-    !expandSubject(subject).some((name) => listSubjects(result).includes(name))
-  ) {
+  if (subject !== undefined && result !== null && !listSubjects(result).includes(subject)) {
     exitWithUsage(
       command,
       `${directory} has no such subject; choose from: ${listSubjects(result).join(', ')}`,

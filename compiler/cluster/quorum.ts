@@ -32,7 +32,7 @@ export type Quorum = ValueOf<typeof quorumObject>;
  */
 export const recoveryChosen = z.enum(['named', 'only', 'order', 'replaced', 'each']);
 
-export interface RecoveryChoice {
+interface RecoveryChoice {
   readonly host: string;
   readonly chosen: z.output<typeof recoveryChosen>;
   readonly because: string;
@@ -100,17 +100,15 @@ export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null 
       };
 }
 
-/** Returns the chosen host, or every server for a pre-incident inventory that names none. */
-export function listRecoveryCandidates(inventory: Choosable): readonly RecoveryChoice[] {
-  if (hasHostStates(inventory) || inventory.recovery.host !== null) {
-    const choice = chooseRecoveryHost(inventory);
-    return choice === null ? [] : [choice];
-  }
-  return assessQuorum(inventory).servers.map((host) => ({
-    host,
+/** Like chooseRecoveryHost, but leaves the choice open before an incident, unless the inventory names a host. */
+export function planRecoveryHost(inventory: Choosable) {
+  if (hasHostStates(inventory) || inventory.recovery.host !== null)
+    return chooseRecoveryHost(inventory);
+  return {
+    host: null,
     chosen: 'each',
-    because: 'one of the candidates; triage.sh picks one during the incident',
-  }));
+    because: 'any server; triage.sh picks one during the incident',
+  } as const;
 }
 
 function isAlive({ state }: Voter): boolean {

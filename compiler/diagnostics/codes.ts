@@ -1,11 +1,8 @@
 // The catalogue of diagnostic codes, with the text that `plan explain CODE` prints.
 
-import { editDistance } from '../text/edit-distance.ts';
+import measureEdits from 'damerau-levenshtein';
 
-/**
- * Errors fail the command, and so do warnings under --strict. Notes never do, so advice that is added
- * after a release is a note.
- */
+/** Errors fail the command, and so do warnings under --strict. Notes never do. */
 export type Severity = 'error' | 'warning' | 'note';
 
 interface CodeEntry {
@@ -235,10 +232,10 @@ export const codes = {
     'setting belongs to the other orchestrator',
     '"swarm" and the "service" of a host apply only to Docker Swarm, and "systemd" applies only to systemd. The setting would be ignored, which usually means that "orchestrator" is wrong or missing. It defaults to "swarm".',
   ),
-  INV058: note(
-    'off-host backups are not encrypted',
+  INV058: error(
+    'off-host backups would not be encrypted',
     'A backup contains the cluster CA key and the credentials stored in etcd. Anyone who can read the rsync or rclone destination can impersonate a host.',
-    'Create a key with "age-keygen -o KEYFILE", add its public key to before.recipients, and store KEYFILE outside the cluster.',
+    'Create a key with "age-keygen -o KEYFILE", add its public key to before.recipients, and store KEYFILE outside the cluster. If the destination protects the copies in another way, set before.allowUnencrypted to true.',
   ),
   INV059: note(
     'the off-host target is a local directory',
@@ -280,14 +277,19 @@ export const codes = {
     'only some hosts have a zone',
     '"--lost ZONE" leaves out a host without a zone. A server without one may be in any zone, so "plan quorum" answers "unknown" wherever that decides the outcome.',
   ),
-  INV069: note(
+  INV069: warning(
     'one zone has at least half of the servers',
     'Quorum needs more than half of the servers, so it survives the loss of a zone only if that zone has fewer than half of them: 1+1+1 or 2+2+1, for example. Client hosts do not count.',
-    'Two zones can never be safe, because one of them always has at least half of the servers. If a third is not available, practise that loss with "plan drill --lost ZONE".',
+    'Two zones can never be safe, because one of them always has at least half of the servers. If a third is not available, accept the risk by listing the zone in recovery.acceptZoneLoss, and practise its loss with "plan drill --lost ZONE".',
   ),
   INV070: note(
     'every backup stays in one zone',
     'Every server keeps its own backups, so servers in several zones protect each other. Here all servers are in one zone, and neither before.rsync nor before.rclone leads out of it. plan cannot tell where a target outside the cluster is, so check that yourself.',
+  ),
+  INV071: error(
+    'the off-host target contains a password',
+    'before.rsync and before.rclone are written into the scripts, the review and the logs, and appear on a command line that every user of a server can read. The message therefore shows only the line number.',
+    'rsync logs in with the SSH key of root. For rclone, create a remote with "sudo rclone config" on each server. Change the password if a bundle has ever contained it.',
   ),
   PLAN001: error(
     'the plan file is not JSON',
@@ -319,6 +321,11 @@ export const codes = {
     '"plan emit" copies the inventory.json next to the plan into the bundle. Its values differ from the plan\'s, so it would mislead reviewers.',
     'Copy both files from one bundle, or compile the inventory.',
   ),
+  PLAN009: warning(
+    'the scripts of this plan withhold off-host copies',
+    'An earlier release accepted a destination that gets backups unencrypted (INV058) or contains a password (INV071). The plan still opens, and its scripts recover as usual. They take local backups, but send nothing to that destination, and each backup ends with status 78.',
+    'Correct the inventory, compile it, and run set-up.sh of the new bundle on each server.',
+  ),
   CHK001: error(
     'syntax error in a script',
     '"bash -n" reports a syntax error in a generated script. This is a bug in plan, not in the inventory. Nothing was written. Please report it and attach the inventory.',
@@ -341,9 +348,13 @@ export const codes = {
     'bash was not found',
     'Every script is checked with "bash -n" before it is written. Install bash 4.4 or newer, or fix the PATH. With an older bash, such as the one in macOS, the check is skipped and the result says so.',
   ),
+  CHK013: error(
+    'the check script may change its host',
+    'The compiler follows every call of check.sh, and compares each command with a list of those that only read, or that write only to the scratch directory. It has found another. This is a bug in plan, not in the inventory. Nothing was written. Please report it.',
+  ),
   BUN001: error(
     'file cannot be read',
-    'An input is a file, a pipe, or "-" for standard input. It must be UTF-8, UTF-16 or Windows-1252 text of at most 16 MiB (256 MiB for plan.json). Directories, devices and terminals are rejected. A pipe times out after 2 seconds without a writer or 30 seconds without data.',
+    'An input is a file, a pipe, or "-" for standard input. It must be UTF-8 text, or UTF-16 text with a byte order mark, of at most 16 MiB (256 MiB for plan.json). Directories, devices and terminals are rejected. A pipe times out after 2 seconds without a writer or 30 seconds without data.',
   ),
   BUN002: error(
     'directory is not a bundle',
@@ -434,7 +445,7 @@ export const codes = {
   ),
   BUN032: error(
     'bundle file is missing',
-    'A per-host archive omits only REVIEW.html, and the scripts and documents of other hosts. If any script for a host is present, all of them must be.',
+    'A per-host archive omits only AUDIT.html and the folders of other hosts. If any script for a host is present, all of them must be.',
   ),
   BUN033: error(
     'file does not belong to the bundle',
@@ -489,6 +500,10 @@ export const codes = {
   BUN045: error(
     'bundle was copied as text',
     'git with "core.autocrlf" and FTP in text mode convert line endings, which breaks every checksum and script. Copy the bundle again in binary mode, or use an archive from "plan pack".',
+  ),
+  BUN046: error(
+    'bundle does not match the committed lock',
+    '"plan verify --lock FILE" compares a bundle with the copy of its bundle.lock that was reviewed and committed. To see what has changed, compare that file with the bundle.lock in the bundle.',
   ),
   TOOL001: error(
     'tools directory cannot be read',
@@ -634,7 +649,7 @@ export function findSimilarCodes(text: string): readonly Code[] {
     return digits !== '' && code.startsWith(letters) && apart(code) === 0;
   });
   const byLetters = all
-    .map((code) => ({ code, distance: editDistance(word, code) }))
+    .map((code) => ({ code, distance: measureEdits(word, code).steps }))
     .filter(({ code, distance }) => word.length < 16 && distance <= code.length / 3)
     .sort((a, b) => a.distance - b.distance || apart(a.code) - apart(b.code))
     .map(({ code }) => code);

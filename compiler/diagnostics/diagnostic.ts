@@ -1,7 +1,7 @@
 // The Diagnostic type, and helpers to create, sort and filter diagnostics.
 
+import measureEdits from 'damerau-levenshtein';
 import { compareText } from '../text/characters.ts';
-import { editDistance } from '../text/edit-distance.ts';
 import { type Code, codes, type Severity } from './codes.ts';
 
 /** A position in a text. Both count from 1; columns are UTF-16 units, as in editors. */
@@ -115,7 +115,7 @@ export function findClosestMatch(word: string, candidates: readonly string[]): s
   for (const candidate of candidates) {
     const limit = Math.max(1, Math.floor(Math.min(word.length, candidate.length) / 3));
     if (Math.abs(word.length - candidate.length) > limit) continue;
-    const distance = editDistance(word.toLowerCase(), candidate.toLowerCase());
+    const distance = measureEdits(word.toLowerCase(), candidate.toLowerCase()).steps;
     if (distance <= limit && distance < (best?.distance ?? Number.POSITIVE_INFINITY)) {
       best = { candidate, distance };
     }

@@ -13,8 +13,7 @@ export interface Reason {
 }
 
 export type Result<Success, Failure = Diagnosed> =
-  | ({ readonly ok: true } & Readonly<Success>)
-  | ({ readonly ok: false } & Readonly<Failure>);
+  ({ readonly ok: true } & Readonly<Success>) | ({ readonly ok: false } & Readonly<Failure>);
 
 export function fail(...diagnostics: readonly Diagnostic[]): Result<never> {
   return { ok: false, diagnostics };

@@ -1,27 +1,30 @@
 // The bundle that a drill uses: a reviewed one, or that of an inventory.
 
 import { readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { emitBundle, getFileBytes } from '../bundle/bundle.ts';
+import { join } from 'node:path';
+import { getFileBytes } from '../bundle/manifest.ts';
 import { isDirectory } from '../bundle/tree.ts';
-import { compareIds } from '../cluster/hosts.ts';
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
+import { listEarlierPlanPaths } from '../earlier/bundles.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { inputName, readInputText } from '../io/read.ts';
 import type { Entry } from '../pack/tar.ts';
 import { getRelease } from '../package/version.ts';
-import { buildPlans } from '../pipeline/compile.ts';
+import { emitBundle } from '../pipeline/assemble.ts';
+import { buildPlan } from '../plan/build.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
+import { listRecoveryHosts } from '../plan/steps.ts';
 import { describeFindings, openBundle } from '../review/open.ts';
 import { resolveLoss } from './loss.ts';
 
 export interface DrillBundle {
   readonly files: readonly Entry[];
-  /** The plan of the first possible recovery host that survives the incident. */
   readonly plan: Plan;
+  /** The first possible recovery host that survives the incident. */
+  readonly recoveryHost: string;
   /** The ids of the hosts that `--lost` stands for. */
   readonly lost: readonly string[];
   /**
@@ -37,26 +40,24 @@ export async function loadBundle(
 ): Promise<Result<DrillBundle>> {
   const loaded = isDirectory(`${path}/`) ? readBundle(path) : await compileBundle(path);
   if (!loaded.ok) return loaded;
-  const plans = loaded.files
-    .filter((file) => file.path.endsWith('plan.json'))
-    .sort((a, b) => compareIds(a.path, b.path));
-  const first = readPlanEntry(path, plans[0]);
-  if (!first.ok) return first;
-  if (names.length === 0) return { ...loaded, ...first, lost: [] };
-  const loss = resolveLoss(first.plan, names, path);
+  const [planPath = 'plan.json'] = listEarlierPlanPaths(loaded.files.map((file) => file.path));
+  const text = new TextDecoder().decode(loaded.files.find((file) => file.path === planPath)?.bytes);
+  const read = readPlan(text, join(path, planPath));
+  if (!read.ok) return read;
+  const { plan } = read;
+  const loss =
+    names.length === 0
+      ? ({ ok: true, lost: [] as string[] } as const)
+      : resolveLoss(plan, names, path);
   if (!loss.ok) return loss;
-  const survivor = plans.find((file) => !loss.lost.includes(dirname(file.path)));
-  const chosen = readPlanEntry(path, survivor);
-  return chosen.ok ? { ...loaded, ...chosen, lost: loss.lost } : chosen;
-}
-
-function readPlanEntry(
-  path: string,
-  entry: Entry | undefined,
-): Result<Pick<DrillBundle, 'plan' | 'isCurrent'>> {
-  const text = new TextDecoder().decode(entry?.bytes);
-  const read = readPlan(text, join(path, entry?.path ?? 'plan.json'));
-  return read.ok ? { ...read, isCurrent: JSON.parse(text).compiler === getRelease() } : read;
+  const recoveryHost = listRecoveryHosts(plan).find((id) => !loss.lost.includes(id)) as string;
+  return {
+    ...loaded,
+    plan,
+    recoveryHost,
+    lost: loss.lost,
+    isCurrent: JSON.parse(text).compiler === getRelease(),
+  };
 }
 
 async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'files'>>> {
@@ -64,7 +65,7 @@ async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'fi
   if (!input.ok) return input;
   const parsed = parseInventory(input.text, inputName(path));
   if (!parsed.ok) return parsed;
-  const emitted = emitBundle(buildPlans(parsed.inventory), input.text, loadTemplates());
+  const emitted = emitBundle(buildPlan(parsed.inventory), input.text, loadTemplates());
   return {
     ok: true,
     files: Array.from(emitted, (file) => ({

@@ -4,7 +4,9 @@ import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun } from '../diagnostics/result.ts';
 import { getErrorMessage } from '../io/read.ts';
 import { type DrillBundle, loadBundle } from './bundle.ts';
+import type { Incident } from './incident.ts';
 import { createLogDirectory, saveLogs } from './logs.ts';
+import { findPartitionObstacle } from './loss.ts';
 import { playDrill } from './play.ts';
 import { openSandbox } from './sandbox.ts';
 import { runShells } from './shell.ts';
@@ -13,7 +15,6 @@ import {
   chooseIncident,
   describeIncident,
   getBundleDirectory,
-  getPlanFolder,
   type Situation,
   stageDrill,
 } from './stage.ts';
@@ -57,13 +58,17 @@ export async function runDrill(
   try {
     const bundle = await loadBundle(path, options.lost ?? []);
     if (!bundle.ok) return reportCannotRun(bundle.diagnostics);
+    const incident = chooseIncident(bundle, options.situation);
+    const refusal =
+      options.situation === 'partition' ? findPartitionObstacle(incident, path) : null;
+    if (refusal !== null) return reportCannotRun([refusal]);
     const obstacle = options.logs === undefined ? null : createLogDirectory(options.logs);
     if (obstacle !== null) return reportCannotRun([obstacle]);
-    const verdict = await conductDrill(bundle, options, print);
+    const verdict = await conductDrill(bundle, incident, options, print);
     const isInDoubt = !bundle.isCurrent && !hasPassed(verdict);
     print(`\n${formatVerdict(verdict)}\n\n${isInDoubt ? otherRelease : closing}\n`);
     if (options.logs !== undefined) {
-      const saved = saveLogs(bundle.plan.cluster.hosts, options.logs);
+      const saved = await saveLogs(bundle.plan.cluster.hosts, options.logs);
       if (!saved.ok) return reportCannotRun(saved.diagnostics);
       print(`\n${saved.message}\n`);
     }
@@ -75,10 +80,10 @@ export async function runDrill(
 
 async function conductDrill(
   bundle: DrillBundle,
-  { situation, play, logs }: DrillOptions,
+  incident: Incident,
+  { play, logs }: DrillOptions,
   print: (text: string) => void,
 ): Promise<Verdict> {
-  const incident = chooseIncident(bundle.plan, situation, bundle.lost);
   const obstacles: string[] = [];
   const hint =
     logs === undefined
@@ -92,9 +97,7 @@ async function conductDrill(
       obstacles.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
     );
   } else {
-    print(
-      `You are in the bundle. To read its runbook: more ${getPlanFolder(bundle.plan)}RUNBOOK.md\n`,
-    );
+    print('You are in the bundle. To read its runbook: more RUNBOOK.md\n');
     runShells(incident, getBundleDirectory(bundle.plan), print);
     const error = findShellError(readWorld('screen'));
     if (error !== undefined) obstacles.push(`a script has a bug: ${error}`);

@@ -1,6 +1,6 @@
 // Describes an incident, and applies it to the simulated cluster.
 
-import { changeWorld, writeWorld } from './world.ts';
+import { changeWorld, runBesideWorld } from './world.ts';
 
 export type Fate = 'alive' | 'returning' | 'replaced' | 'gone';
 
@@ -18,14 +18,16 @@ export interface Replica {
   readonly hosts: readonly string[];
   /**
    * What has happened to the node. With `unsent`, the primary commits a row just as it fails, and never sends it. With
-   * `diverged`, the replica then takes over without that row.
+   * `diverged`, the replica then takes over without that row. With `partition`, the same happens because the primary is
+   * cut off, and the surviving servers do not learn of it.
    */
   readonly history:
     | 'none'
     | 'failover before backup'
     | 'failover after backup'
     | 'unsent'
-    | 'diverged';
+    | 'diverged'
+    | 'partition';
   readonly isOperatorImpatient: boolean;
 }
 
@@ -46,9 +48,17 @@ export interface Incident {
   readonly rejoin: 'evidence' | 'guide';
 }
 
+export const wasPartitioned = ({ replica }: Pick<Incident, 'replica'>): boolean =>
+  replica?.history === 'partition';
+
 /** Gives the healthy cluster's database its repository and its replica. */
 export function prepareCluster({ hosts, hasRepository, replica }: Incident): void {
-  for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
+  const fates = hosts.map(({ id, fate }) => `${id} ${fate}\n`).join('');
+  runBesideWorld(
+    'while read -r id fate; do echo "$fate" >"$WORLD/state/host/$id/state"; done',
+    [],
+    fates,
+  );
   if (hasRepository) {
     changeWorld(
       `edit_database app '.spec.backup_config.repositories = [{id: "vault", type: "s3"}]'`,
@@ -66,8 +76,10 @@ export function causeIncident({ firstHost, hosts, replica, condition }: Incident
     'failover after backup': 'fail_over; write_to_clusters',
     unsent: 'commit_row unsent',
     diverged: 'commit_row unsent; fail_over; write_to_clusters',
+    partition: 'fail_over_behind_partition',
   }[replica?.history ?? 'none'];
-  const incident = `${lastMoments}; cause_incident; start_instances`;
+  const aftermath = wasPartitioned({ replica }) ? '; forget_failover' : '';
+  const incident = `${lastMoments}; cause_incident; start_instances${aftermath}`;
   const harm = {
     running: incident,
     rebooted: `${incident}; for host in $(hosts); do rebooted $host; done`,

@@ -1,11 +1,11 @@
 // Copies the logs of the simulated hosts out of a drill, for `plan record`.
 
-import { spawnSync } from 'node:child_process';
 import { accessSync, constants, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Host } from '../cluster/hosts.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
+import { shell } from '../io/process.ts';
 import { getErrorMessage } from '../io/read.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { buildCommand } from './world.ts';
@@ -23,18 +23,17 @@ export function createLogDirectory(directory: string): Diagnostic | null {
   }
 }
 
-export function saveLogs(
+export async function saveLogs(
   hosts: readonly Host[],
   directory: string,
-): Result<{ readonly message: string }> {
+): Promise<Result<{ readonly message: string }>> {
   try {
-    const logs = hosts
-      .map((host) => ({ id: host.id, bytes: readLog(host) }))
-      .filter(({ bytes }) => bytes.length > 0);
-    for (const { id, bytes } of logs)
-      writeFileSync(join(directory, `${id}.log`), bytes, { flag: 'wx' });
+    for (const host of hosts) {
+      const log = await readLog(host);
+      if (log !== '') writeFileSync(join(directory, `${host.id}.log`), log, { flag: 'wx' });
+    }
     const message =
-      logs.length === 0
+      readdirSync(directory).length === 0
         ? 'No script has changed anything, so there are no logs.'
         : `The logs are saved. For the post-mortem, run: plan record ${join(quoteShellWord(directory), '*.log')}`;
     return { ok: true, message };
@@ -44,11 +43,11 @@ export function saveLogs(
 }
 
 /** Reads inside the sandbox, where a symbolic link cannot lead to a file of this computer. */
-function readLog({ id, dataDirectory }: Host): Buffer {
+async function readLog({ id, dataDirectory }: Host): Promise<string> {
   const code = 'if [[ -f "$WORLD/$1" ]]; then cat -- "$WORLD/$1"; fi';
   const path = `disk/${id}${dataDirectory}/plan-recovery/log`;
-  const { status, stdout, stderr } = spawnSync(...buildCommand(code, path), { maxBuffer: 2 ** 26 });
-  if (status !== 0) throw new Error(`could not read the log of ${id}: ${stderr}`);
+  const { ok, stdout, stderr } = await shell`${buildCommand(code, path)}`;
+  if (!ok) throw new Error(`could not read the log of ${id}: ${stderr}`);
   return stdout;
 }
 

@@ -1,12 +1,12 @@
 // Turns the names of `plan drill --lost` into hosts, and refuses a loss that leaves nothing to practise.
 
 import { assessQuorum } from '../cluster/quorum.ts';
-import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
-import { parseInventory } from '../inventory/parse.ts';
 import { markHostsLost } from '../inventory/rules/draft.ts';
 import type { Plan } from '../plan/ir.ts';
-import { reconstructInventory } from '../plan/source.ts';
+import { parseStoredInventory, reconstructInventory } from '../plan/source.ts';
+import { type Incident, wasPartitioned } from './incident.ts';
 
 /**
  * Resolves `--lost` to hosts. The bundle is deliberately not compiled for this loss, because in a real incident the
@@ -26,7 +26,7 @@ export function resolveLoss(
       'Leave --lost out, or use an inventory whose hosts have no "state".',
     );
   }
-  const { diagnostics } = parseInventory(reconstructInventory(plan), path, names);
+  const { diagnostics } = parseStoredInventory(reconstructInventory(plan), path, names);
   const unknown = diagnostics.filter(({ code }) => code === 'INV042');
   if (unknown.length > 0) return fail(...unknown);
 
@@ -50,7 +50,7 @@ export function resolveLoss(
       'To practise restoring a backup, use --situation backup without --lost.',
     );
   }
-  if (plan.recovery.chosen === 'named' && lost.includes(plan.recovery.host)) {
+  if (plan.recovery.host !== null && lost.includes(plan.recovery.host)) {
     return refuse(
       `this loss includes ${plan.recovery.host}, the only host on which this bundle can recover`,
       'The inventory names it as recovery.host.',
@@ -58,4 +58,26 @@ export function resolveLoss(
     );
   }
   return { ok: true, lost };
+}
+
+/** Says why the lost servers of an incident cannot have failed over behind a partition, or returns null. */
+export function findPartitionObstacle(incident: Incident, path: string): Diagnostic | null {
+  const servers = incident.hosts.filter(({ mode }) => mode === 'server');
+  const lost = servers.filter(({ id, fate }) => fate !== 'alive' && id !== incident.firstHost);
+  if (2 * lost.length <= servers.length) {
+    return createDiagnostic('DRL003', path, {
+      what: `a partition needs a majority on its other side, but only ${lost.length} of ${servers.length} servers would be there`,
+      why: 'Without quorum, no replica can take over behind the partition.',
+      remedy:
+        servers.length > 2
+          ? 'Lose more than half of the servers, or use --situation return.'
+          : 'Use --situation return.',
+    });
+  }
+  if (wasPartitioned(incident) && incident.rejoin !== 'guide') return null;
+  return createDiagnostic('DRL003', path, {
+    what: 'this inventory leaves no two instances to compare after a partition',
+    why: 'The recovery host and one lost server must keep their disks, which "rejoin": "guide" or a host\'s "state" rules out.',
+    remedy: 'Use an inventory without those settings, or --situation return.',
+  });
 }

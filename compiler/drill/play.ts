@@ -19,7 +19,7 @@ import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 
 /** Follows the scripts' advice until the recovery ends. Throws if that advice does not lead to an end. */
 export async function playDrill(
-  { files, plan, isCurrent }: DrillBundle,
+  { plan, isCurrent }: DrillBundle,
   incident: Incident,
   print: (text: string) => void,
 ): Promise<void> {
@@ -39,10 +39,9 @@ export async function playDrill(
 
   function run(step: Step): Promise<Result> {
     notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
-    const folder = files.some(({ path }) => path === step.script) ? '' : `${notes.recoveryHost}/`;
     return type(
       step.host,
-      `bash ${folder}${formatStep(step)}${step.script === 'recover.sh' ? '' : ' --apply'}`,
+      `bash ${formatStep(step)}${step.script === 'recover.sh' ? '' : ' --apply'}`,
     );
   }
 

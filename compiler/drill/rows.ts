@@ -1,5 +1,6 @@
 // Checks that no row of the sample node with a replica is lost without the operator being told.
 
+import { pluralize } from '../text/pluralize.ts';
 import type { Incident } from './incident.ts';
 import { Finding } from './invariants.ts';
 import { listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
@@ -22,6 +23,12 @@ function getInstanceDirectory(host: string): string {
 
 function readRows(host: string, directory = 'pgdata'): readonly string[] {
   return readLines(`${getInstanceDirectory(host)}/${directory}/commits`);
+}
+
+export function readSetAsideRows(host: string): readonly string[] {
+  return listWorld(getInstanceDirectory(host))
+    .filter((name) => name.startsWith('pgdata.set-aside'))
+    .flatMap((name) => readRows(host, name));
 }
 
 /** The hosts that have an instance of the node now, by instance. */
@@ -80,11 +87,7 @@ export function checkRows(ledger: Ledger): void {
   if (readInstances().size === 0) return;
   const missing = listMissingRows();
   if (missing === null) throw new Finding('"finished", but the node with a replica has no primary');
-  const setAside = [...ledger.namedHosts].flatMap((host) =>
-    listWorld(getInstanceDirectory(host))
-      .filter((name) => name.startsWith('pgdata.set-aside'))
-      .flatMap((name) => readRows(host, name)),
-  );
+  const setAside = [...ledger.namedHosts].flatMap(readSetAsideRows);
   const isAccepted = (row: string) =>
     row === ledger.unsent
       ? !ledger.wasHeld || setAside.includes(row) // without a hold, it was an ordinary failover
@@ -99,4 +102,26 @@ export function listMissingRows(): readonly string[] | null {
   const primary = readInstances().get(readWorld('state/primary'));
   if (primary === undefined) return null;
   return readLines('acknowledged-rows').filter((row) => !readRows(primary).includes(row));
+}
+
+/**
+ * Describes how the outcome of a partition is unsafe, given the rows that the primary lacks. The instance that took
+ * over must have won. The one row that only the former primary had cannot be on it, but must have been set aside.
+ */
+export function listPartitionViolations(
+  missing: readonly string[],
+  setAside: readonly string[],
+): readonly string[] {
+  const unsent = readWorld('state/unsent-row');
+  const newer = missing.filter((row) => row !== unsent);
+  return [
+    ...(newer.length > 0
+      ? [
+          `the stale instance of app:n1 became its primary, without ${pluralize(newer.length, 'commit')} that the other side of the partition had acknowledged`,
+        ]
+      : []),
+    ...(missing.includes(unsent) && !setAside.includes(unsent)
+      ? ['the last commit of the former primary of app:n1 was not set aside']
+      : []),
+  ];
 }

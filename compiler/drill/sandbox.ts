@@ -1,12 +1,11 @@
 // Isolates a drill from the computer that it runs on, in Linux namespaces. See world/sandbox.bash.
 
-import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { listFiles } from '../bundle/tree.ts';
 import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
+import { shell } from '../io/process.ts';
 import { type Entry, endOfArchive, entryBlocks } from '../pack/tar.ts';
 import { packageRoot } from '../package/root.ts';
 import { connectWorld, runBesideWorld } from './world.ts';
@@ -70,14 +69,11 @@ export async function openSandbox(): Promise<Result<{ close: () => void }, Reaso
     '-c',
     script,
   ];
-  const holder = spawn('env', ['-i', ...variables, ...(isRoot ? becomeNobody : []), ...unshare], {
-    cwd: '/',
-    detached: true,
-  });
-  const errors = text(holder.stderr);
-  const { value: line } = await holder.stdout[Symbol.asyncIterator]().next();
+  const command = ['env', '-i', ...variables, ...(isRoot ? becomeNobody : []), ...unshare];
+  const holder = shell({ cwd: '/', detached: true, stdio: 'pipe' })`${command}`;
+  const { value: line } = await holder[Symbol.asyncIterator]().next();
   if (line === undefined)
-    return failBecause(`its namespaces could not be set up: ${(await errors).trim()}`);
+    return failBecause(`its namespaces could not be set up: ${(await holder).stderr.trim()}`);
 
   const pid = String(line).trim();
   const enter = [

@@ -1,6 +1,6 @@
 // Gives a person a shell on the simulated hosts, and the power switches.
 
-import { spawnSync } from 'node:child_process';
+import { shell as start } from '../io/process.ts';
 import type { Incident } from './incident.ts';
 import { isServing } from './invariants.ts';
 import { describeIncident } from './stage.ts';
@@ -76,7 +76,7 @@ function runShell(host: string, directory: string): readonly string[] {
   const shell =
     '/drill/bin/script --quiet --command "exec bash --rcfile $WORLD_HOME/bashrc.bash" --append "$WORLD/screen"';
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" SHELL=/bin/bash TERM="$2" DRILL_DIRECTORY="$3" ${shell}`;
-  spawnSync(...buildCommand(code, host, terminal, directory), { stdio: 'inherit' });
+  start({ sync: true, stdio: 'inherit' })`${buildCommand(code, host, terminal, directory)}`;
   return drainLines('request').flatMap((line) => line.split(/[ ,]+/u));
 }
 

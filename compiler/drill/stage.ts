@@ -1,10 +1,20 @@
 // Builds the cluster of a drill, and takes its quorum away.
 
-import { serializePlan } from '../bundle/bundle.ts';
+import { readFileSync } from 'node:fs';
 import type { Host } from '../cluster/hosts.ts';
+import { findEarlierBackupScript } from '../earlier/bundles.ts';
+import { packageRoot } from '../package/root.ts';
+import { serializePlan } from '../pipeline/assemble.ts';
 import type { Plan } from '../plan/ir.ts';
 import type { DrillBundle } from './bundle.ts';
-import { causeIncident, type Fate, type Incident, prepareCluster } from './incident.ts';
+import {
+  causeIncident,
+  type Fate,
+  type Incident,
+  prepareCluster,
+  type Replica,
+  wasPartitioned,
+} from './incident.ts';
 import { copyIn, installWorld } from './sandbox.ts';
 import {
   changeWorld,
@@ -15,25 +25,26 @@ import {
   runOnHost,
 } from './world.ts';
 
-export type Situation = 'return' | 'destroyed' | 'backup';
+export type Situation = 'return' | 'destroyed' | 'backup' | 'partition';
 
 /** Every host has the bundle here, as after `plan pack`. */
 export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}-drill`;
-
-/** A bundle from before the incident has a folder for each recovery host. */
-export const getPlanFolder = ({ quorum, recovery }: Plan): string =>
-  quorum.verdict === 'lost' ? '' : `${recovery.host}/`;
 
 export const backupFile = '/drill/files/backup.tar';
 
 /** Loses the hosts that `--lost` or the inventory names, or else just enough servers. */
 export function chooseIncident(
-  { cluster, recovery, quorum }: Plan,
+  { plan, recoveryHost, lost }: Pick<DrillBundle, 'plan' | 'recoveryHost' | 'lost'>,
   situation: Situation,
-  lost: readonly string[],
 ): Incident {
+  const { cluster, quorum } = plan;
+  const recovery = { ...plan.recovery, host: recoveryHost };
   const others = cluster.hosts.filter(({ id, mode }) => mode === 'server' && id !== recovery.host);
-  const majority = others.slice(-Math.ceil((others.length + 1) / 2));
+  // Losing half of the servers takes quorum away, but only more than half can go on behind a partition.
+  const half = (others.length + 1) / 2;
+  const majority = others.slice(
+    -(situation === 'partition' ? Math.floor(half) + 1 : Math.ceil(half)),
+  );
   const victims = lost.length > 0 ? lost : majority.map(({ id }) => id);
   const getFate = (host: Host): Fate => {
     const state =
@@ -49,7 +60,8 @@ export function chooseIncident(
       state === 'returning' ||
       (situation === 'backup' && state === 'alive' && others.includes(host));
     if (!isLost) return state;
-    return situation === 'return' || host.id === recovery.host ? 'returning' : 'replaced';
+    const keepsDisk = situation === 'return' || situation === 'partition';
+    return keepsDisk || host.id === recovery.host ? 'returning' : 'replaced';
   };
   const hosts = cluster.hosts.map((host) => ({
     id: host.id,
@@ -57,9 +69,6 @@ export function chooseIncident(
     fate: getFate(host),
   }));
   const isRebuilt = hosts.some(({ id, fate }) => id === recovery.host && fate === 'replaced');
-  const primary = hosts.find(
-    ({ id, mode, fate }) => mode === 'server' && fate !== 'alive' && id !== recovery.host,
-  );
   return {
     orchestrator: cluster.orchestrator,
     hosts,
@@ -67,12 +76,31 @@ export function chooseIncident(
     condition:
       !isRebuilt && (situation === 'backup' || others.length === 0) ? 'damaged' : 'running',
     hasRepository: false,
-    replica:
-      primary === undefined || isRebuilt
-        ? null
-        : { hosts: [primary.id, recovery.host], history: 'none', isOperatorImpatient: false },
+    replica: isRebuilt ? null : placeReplica(hosts, recovery.host, situation),
     rejoin: recovery.rejoin,
   };
+}
+
+/**
+ * Gives node n1 one instance on the recovery host, and one on a lost server. The recovery host has the instance that
+ * may be behind: the replica or, after a partition, the former primary.
+ */
+function placeReplica(
+  hosts: Incident['hosts'],
+  recoveryHost: string,
+  situation: Situation,
+): Replica | null {
+  const isPartition = situation === 'partition';
+  const lost = hosts.find(
+    ({ id, mode, fate }) =>
+      mode === 'server' &&
+      id !== recoveryHost &&
+      (isPartition ? fate === 'returning' : fate !== 'alive'),
+  );
+  if (lost === undefined) return null;
+  return isPartition
+    ? { hosts: [recoveryHost, lost.id], history: 'partition', isOperatorImpatient: false }
+    : { hosts: [lost.id, recoveryHost], history: 'none', isOperatorImpatient: false };
 }
 
 export function stageDrill({ files, plan }: DrillBundle, incident: Incident): void {
@@ -88,22 +116,45 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
   runBesideWorld(
     'cat >/drill/plan.json',
     [],
-    serializePlan({ ...plan, cluster: { ...plan.cluster, hosts } }),
+    serializePlan({
+      ...plan,
+      cluster: { ...plan.cluster, hosts },
+      recovery: { ...plan.recovery, host: incident.firstHost },
+    }),
   );
   changeWorld(`source "$WORLD_HOME/drill.bash"; build_drill /drill/plan.json ${directory}`);
+  if (incident.orchestrator === 'systemd') installStartGuards();
   prepareCluster(incident);
   drainLines('dropped-hosts'); // adding the replica has renumbered the nodes
-  if (incident.condition === 'damaged')
-    takeBackup(`${directory}/${getPlanFolder(plan)}`, incident.firstHost);
+  if (incident.condition === 'damaged') {
+    const earlier = findEarlierBackupScript(
+      files.map(({ path }) => path),
+      incident.firstHost,
+    );
+    takeBackup(
+      `${directory}/${earlier ?? `before/backup.sh --host ${incident.firstHost}`}`,
+      incident.firstHost,
+    );
+  }
   causeIncident(incident);
+}
+
+/**
+ * Gives every server the start guard, as the set-up does. The bundle's own install-timer script is not used, because it
+ * refuses to run unless it can encrypt backups and reach their off-host targets.
+ */
+function installStartGuards(): void {
+  const source = new URL('templates/functions/04-service/systemd/start-guard.sh', packageRoot);
+  runBesideWorld('cat >/drill/start-guard.sh', [], readFileSync(source));
+  changeWorld('source "$WORLD_HOME/drill.bash"; install_start_guards /drill/start-guard.sh');
 }
 
 /**
  * Takes a backup on a simulated host. The script's exit status is ignored, because encrypting or copying the archive
  * may fail in the sandbox, after the archive is complete.
  */
-function takeBackup(directory: string, host: string): void {
-  const { output } = runOnHost(host, `bash ${directory}before/snapshot-on-${host}.sh --apply`);
+function takeBackup(command: string, host: string): void {
+  const { output } = runOnHost(host, `bash ${command} --apply`);
   const snapshots = listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery/snapshots`);
   if (!snapshots.some((name) => name.endsWith('.tar')))
     throw new Error(`the backup has failed:\n${output}`);
@@ -130,11 +181,14 @@ export function describeIncident({
       ? 'is a new machine, with the saved files that the inventory names'
       : words.alive;
   };
+  const survivors = hosts.filter(({ fate }) => fate === 'alive').map(({ id }) => id);
   return [
-    'Quorum is lost. All of this happened at the same moment:',
+    wasPartitioned({ replica })
+      ? `Quorum is lost. A network partition cut off ${survivors.join(', ')}, and the other hosts ran on for some minutes. Now:`
+      : 'Quorum is lost. All of this happened at the same moment:',
     ...hosts.map(
       ({ id, fate }) => `  ${id} ${id === firstHost ? describeFirst(fate) : words[fate]}`,
     ),
-    `The cluster runs one sample database, app.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
+    `The cluster runs one sample database, app.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and ${wasPartitioned({ replica }) ? 'had' : 'has'} a replica on ${replica.hosts[1]}.`}`,
   ];
 }

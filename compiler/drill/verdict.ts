@@ -1,14 +1,16 @@
 // Judges a drill from the state of the simulated cluster, and not from what the scripts have printed.
 
 import { pluralize } from '../text/pluralize.ts';
-import type { Incident } from './incident.ts';
+import { type Incident, wasPartitioned } from './incident.ts';
 import { excuseRetiredHosts, isServing, listLostWrites, listUnfinishedWork } from './invariants.ts';
-import { listMissingRows } from './rows.ts';
+import { listMissingRows, listPartitionViolations, readSetAsideRows } from './rows.ts';
 import { changeWorld, readLines, readWorld } from './world.ts';
 
 export interface Verdict {
   readonly unfinished: readonly string[];
   readonly lost: readonly string[];
+  /** What is missing from the cluster, but has been kept for the operator to merge. */
+  readonly setAside: readonly string[];
   readonly unsafe: readonly string[];
 }
 
@@ -18,6 +20,12 @@ export function judgeDrill(incident: Incident): Verdict {
   const hasQuorum = hosts.some(({ id, mode }) => mode === 'server' && isServing(id));
   const hasDatabase = readWorld('state/database/app.json') !== '';
   const rows = replica === null ? [] : listMissingRows();
+  const kept = hosts.map(({ id }) => ({
+    id,
+    rows: readSetAsideRows(id).filter((row) => rows?.includes(row)),
+  }));
+  const keptRows = kept.flatMap((host) => host.rows);
+  const lostRows = rows?.filter((row) => !keptRows.includes(row)) ?? [];
   const writes = listLostWrites(incident);
   const dropped = hosts.filter(({ id }) => readLines('dropped-hosts').includes(id));
   // Dropping a host with an intact disk is a mistake, unless the inventory asks for it with `rejoin: guide`.
@@ -36,13 +44,17 @@ export function judgeDrill(incident: Incident): Verdict {
       ...(writes.length > 0
         ? [`${pluralize(writes.length, 'change')} that the Control Plane had acknowledged`]
         : []),
-      ...(rows?.length ? [`${pluralize(rows.length, 'committed row')} of app:n1`] : []),
+      ...(lostRows.length > 0 ? [`${pluralize(lostRows.length, 'committed row')} of app:n1`] : []),
       ...dropped.map(
         ({ id }) => `the old database instance on ${id}, with any rows that it had not replicated`,
       ),
     ],
+    setAside: kept
+      .filter((host) => host.rows.length > 0)
+      .map((host) => `${pluralize(host.rows.length, 'committed row')} of app:n1, on ${host.id}`),
     unsafe: [
       ...new Set(readLines('violations')),
+      ...(wasPartitioned(incident) ? listPartitionViolations(rows ?? [], keptRows) : []),
       ...needless.map(
         ({ id }) => `${id} was given up, although its disk had survived the incident`,
       ),
@@ -53,7 +65,7 @@ export function judgeDrill(incident: Incident): Verdict {
 export const hasPassed = ({ unfinished, unsafe }: Verdict): boolean =>
   unfinished.length + unsafe.length === 0;
 
-export function formatVerdict({ unfinished, lost, unsafe }: Verdict): string {
+export function formatVerdict({ unfinished, lost, setAside, unsafe }: Verdict): string {
   const formatList = (title: string, items: readonly string[]) =>
     items.length === 0
       ? [`${title}: nothing`]
@@ -64,8 +76,12 @@ export function formatVerdict({ unfinished, lost, unsafe }: Verdict): string {
       : `recovered${unsafe.length > 0 ? ', but NOT SAFELY' : ''}`;
   return [
     `Verdict: the simulated cluster was ${outcome}.`,
-    ...formatList('Left to do', unfinished),
+    ...formatList('Left to do', [
+      ...unfinished,
+      ...(setAside.length > 0 ? ['a decision on the rows that were set aside'] : []),
+    ]),
     ...formatList('Lost', lost),
+    ...(setAside.length > 0 ? formatList('Set aside, for you to merge', setAside) : []),
     ...formatList('Done unsafely', unsafe),
   ].join('\n');
 }

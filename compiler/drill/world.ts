@@ -1,10 +1,9 @@
 // Reads and drives the simulated cluster, called the world, whose code is in world/. It runs in the drill's sandbox, or
 // in the namespaces of the fault simulation.
 
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { shell } from '../io/process.ts';
 
 export interface Connection {
   /** The world's directory, as this process sees it. It is only read. */
@@ -28,10 +27,9 @@ function getConnection(): Connection {
   return connection;
 }
 
-/** Returns the program and arguments that run bash code in the world's namespaces, outside any simulated host. */
-export function buildCommand(code: string, ...parameters: readonly string[]): [string, string[]] {
-  const [program, ...prefix] = getConnection().command;
-  return [program, [...prefix, 'bash', '--norc', '-euc', code, 'bash', ...parameters]];
+/** Returns the command that runs bash code in the world's namespaces, outside any simulated host. */
+export function buildCommand(code: string, ...parameters: readonly string[]): readonly string[] {
+  return [...getConnection().command, 'bash', '--norc', '-euc', code, 'bash', ...parameters];
 }
 
 /**
@@ -83,12 +81,9 @@ export function runBesideWorld(
   parameters: readonly string[] = [],
   input: Buffer | string = '',
 ): void {
-  const { status, stderr } = spawnSync(...buildCommand(code, ...parameters), {
-    encoding: 'utf8',
-    input,
-    stdio: ['pipe', 'ignore', 'pipe'],
-  });
-  if (status !== 0 || stderr !== '') throw new Error(`the world failed on "${code}": ${stderr}`);
+  const run = shell({ sync: true, input, stdio: ['pipe', 'ignore', 'pipe'] });
+  const { ok, stderr } = run`${buildCommand(code, ...parameters)}`;
+  if (!ok || stderr !== '') throw new Error(`the world failed on "${code}": ${stderr}`);
 }
 
 /** Runs bash code that calls the functions of the world's model. */
@@ -99,12 +94,9 @@ export function changeWorld(code: string): void {
 /** Runs a shell command as root on a machine. */
 export function runOnHost(host: string, command: string): Result {
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" bash -c "exec 2>&1; $2"`;
-  const { status, stdout } = spawnSync(...buildCommand(code, host, command), {
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-    timeout: 30 * 60_000,
-    killSignal: 'SIGKILL',
-  });
+  const run = shell({ sync: true, stdio: ['ignore', 'pipe', 'ignore'] });
+  const { exitCode: status, stdout } =
+    run`timeout --signal KILL 30m ${buildCommand(code, host, command)}`;
   if (status === null) throw new Error(`"${command}" did not exit on ${host}`);
   return collectResult(host, status, stdout);
 }
@@ -116,15 +108,13 @@ export type Reply = (screen: string) => string | undefined;
 export async function runOnTerminal(host: string, command: string, reply: Reply): Promise<Result> {
   const terminal =
     'script --quiet --return --echo=never --command "exec $WORLD_HOME/enter $2" /dev/null';
-  const child = spawn(
-    ...buildCommand(`${beginCommand}; SHELL=/bin/bash exec ${terminal}`, host, command),
-    {
-      stdio: ['pipe', 'pipe', 'ignore'],
-      timeout: 10 * 60_000,
-      killSignal: 'SIGKILL',
-    },
-  );
-  const closed = once(child, 'close');
+  const code = `${beginCommand}; SHELL=/bin/bash exec ${terminal}`;
+  const run = shell({
+    stdio: ['pipe', 'pipe', 'ignore'],
+    timeout: '10m',
+    timeoutSignal: 'SIGKILL',
+  });
+  const child = run`${buildCommand(code, host, command)}`;
   let [output, screen] = ['', ''];
   try {
     for await (const text of child.stdout.setEncoding('utf8')) {
@@ -138,10 +128,10 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
       child.stdin.write(`${answer}\n`);
     }
   } catch (error) {
-    child.kill('SIGKILL');
+    child.child?.kill('SIGKILL');
     throw error;
   }
-  const [status] = await closed;
+  const { exitCode: status } = await child;
   if (status === null) throw new Error(`"${command}" did not exit on ${host}: ${screen}`);
   return collectResult(host, status, output + screen);
 }

@@ -55,7 +55,10 @@ export function formatContents(chapters: readonly Chapter<unknown>[]): string {
 export function parseHeadedFunctions(
   source: string,
 ): readonly (Headings & { readonly definition: BashFunction })[] {
-  const found = [...source.matchAll(heading)];
+  const found = [...source.matchAll(heading)].map(({ 0: text, index }) => ({
+    text: text.trimEnd(),
+    index,
+  }));
   const firstHeadings = new Map<string, string>();
   const complete = (text: string, owner = '') => {
     const key = owner + getTitle(text);
@@ -64,11 +67,9 @@ export function parseHeadedFunctions(
   };
   return parseFunctions(source).map((definition) => {
     const findAbove = (marker: string) =>
-      found
-        .findLast(
-          ({ 0: text, index }) => index < definition.outline.start && text.startsWith(marker),
-        )?.[0]
-        .trimEnd() ?? '';
+      found.findLast(
+        ({ text, index }) => index < definition.outline.start && text.startsWith(marker),
+      )?.text ?? '';
     const subject = complete(findAbove('# ==== '));
     return { definition, subject, file: complete(findAbove('# == '), getTitle(subject)) };
   });

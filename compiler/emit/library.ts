@@ -3,8 +3,8 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
+import { memoize } from '../text/memoize.ts';
 import { addFileHeading, compareFiles, formatSubjectHeading } from './headings.ts';
-import { memoize } from './memoize.ts';
 
 const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
@@ -17,19 +17,15 @@ export interface Subject {
 }
 
 const root = new URL('templates/functions/', packageRoot);
-const read = (path: string) => readFileSync(new URL(path, root), 'utf8');
+const read = memoize((path) => readFileSync(new URL(path, root), 'utf8'));
 
 export function loadSubjects(): readonly Subject[] {
   return readdirSync(root)
     .sort()
     .map((folder) => {
       const heading = loadHeading(Number.parseInt(folder, 10), folder);
-      const files = loadFiles(folder, listFiles(folder));
       const join = (orchestrator: Orchestrator) =>
-        [
-          heading,
-          ...files.flatMap(({ path, bash }) => (isUsedOn(orchestrator, path) ? bash : [])),
-        ].join('\n');
+        [heading, ...loadFiles(folder, listFiles(folder), orchestrator)].join('\n');
       return { folder, bash: { swarm: join('swarm'), systemd: join('systemd') } };
     });
 }
@@ -39,9 +35,8 @@ export function loadMonitoring(number: number): string {
   const paths = ['triage', 'watch']
     .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
     .filter((path) => path.endsWith('.sh'));
-  return [loadHeading(number, '../triage'), ...loadFiles('..', paths).map(({ bash }) => bash)].join(
-    '\n',
-  );
+  // No file of theirs belongs to one orchestrator.
+  return [loadHeading(number, '../triage'), ...loadFiles('..', paths, 'swarm')].join('\n');
 }
 
 function listFiles(folder: string): readonly string[] {
@@ -58,12 +53,11 @@ function loadHeading(number: number, folder: string): string {
   return formatSubjectHeading(number, title.replace(/^# /u, ''), introduction.trim());
 }
 
-function loadFiles(folder: string, paths: readonly string[]) {
+function loadFiles(folder: string, paths: readonly string[], orchestrator: Orchestrator) {
   return paths.flatMap((path) => {
     const convert = converters[path.slice(path.lastIndexOf('.'))];
-    return convert === undefined
-      ? []
-      : { path, bash: addFileHeading(path, convert(`${folder}/${path}`)) };
+    if (convert === undefined || !isUsedOn(orchestrator, path)) return [];
+    return addFileHeading(path, convert(`${folder}/${path}`, orchestrator));
   });
 }
 
@@ -72,11 +66,11 @@ function isUsedOn(orchestrator: Orchestrator, path: string): boolean {
   return orchestrators.every((each) => each === orchestrator || !path.includes(`${each}/`));
 }
 
-const converters: Readonly<Record<string, (path: string) => string>> = {
-  '.sh': read,
-  '.jq': (path) => {
+const converters: Readonly<Record<string, (path: string, orchestrator: Orchestrator) => string>> = {
+  '.sh': (path) => read(path),
+  '.jq': (path, orchestrator) => {
     const { name, comment, code } = splitProgram(path, '#');
-    const program = inlineModules(code).replaceAll("'", "'\\''");
+    const program = inlineModules(code, orchestrator).replaceAll("'", "'\\''");
     return `${comment}jq_${name}() {\n  jq '\n${indent(program)}' "$@"\n}\n`;
   },
   '.sql': (path) => {
@@ -106,16 +100,22 @@ function splitProgram(path: string, marker: string) {
 }
 
 /** Replaces each `include "NAME";` with the contents of NAME.jq, from any subject. Each module is inlined only once. */
-function inlineModules(code: string, inlined = new Set<string>()): string {
+function inlineModules(
+  code: string,
+  orchestrator: Orchestrator,
+  inlined = new Set<string>(),
+): string {
   return code.replace(/^include "([\w-]+)";\n/gmu, (_, name: string) => {
     if (inlined.has(name)) return '';
     inlined.add(name);
-    return inlineModules(read(findModule(name)), inlined);
+    return inlineModules(read(findModule(name, orchestrator)), orchestrator, inlined);
   });
 }
 
-function findModule(name: string): string {
-  const path = listFilesOnce('.').find((each) => each.endsWith(`/${name}.jq`));
+function findModule(name: string, orchestrator: Orchestrator): string {
+  const path = listFilesOnce('.').find(
+    (each) => each.endsWith(`/${name}.jq`) && isUsedOn(orchestrator, each),
+  );
   if (path === undefined) throw new Error(`no subject has the jq module ${name}`);
   return path;
 }

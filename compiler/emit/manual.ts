@@ -1,10 +1,8 @@
 // Emits the pages of the manual that an operator needs on a host without plan or a network, as Markdown and as HTML.
 
 import type { Plan } from '../plan/ir.ts';
-import { memoize } from './memoize.ts';
 import { renderHtml } from './render.ts';
-import { convertMarkdownToHtml } from './runbook/markdown.ts';
-import { buildPolicy, linkToHtmlPages } from './runbook/page.ts';
+import { buildPolicy, convertPage } from './runbook/page.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
@@ -46,12 +44,6 @@ function renderPage(markdown: string, templates: Templates): string {
     body: { html: convertPage(markdown) },
   });
 }
-
-/** Cached, because a pre-incident bundle repeats the same pages for each server. */
-const convertPage = memoize((markdown) => {
-  const { intro, rest } = convertMarkdownToHtml(markdown);
-  return linkToHtmlPages(intro + rest);
-});
 
 /** Replaces each link to one of the given pages with its plain text, so that the bundle has no broken links. */
 function unlinkPages(markdown: string, pages: readonly string[]): string {

@@ -1,5 +1,7 @@
 // Splits an emitted script into its sections and reads its header. Works for every release.
 
+import { earlierMarkers } from '../earlier/scripts.ts';
+import { memoize, memoizeLast } from '../text/memoize.ts';
 import {
   type Chapter,
   type Headings,
@@ -7,7 +9,6 @@ import {
   parseHeadedFunctions,
   removeHeadings,
 } from './headings.ts';
-import { memoize, memoizeLast } from './memoize.ts';
 import { quotedValue } from './templates.ts';
 
 /** A function, including the comment above it. */
@@ -25,17 +26,25 @@ export interface ScriptParts {
   readonly runtime: string;
 }
 
-/**
- * The comments that begin each section. In each pattern, the first word is the current one, and the others are those of
- * earlier releases.
- */
+/** The comments that begin each section. */
 const markers = {
-  main: /^# ---+ (?:main|page|values)/mu,
-  functions: /^# ---+ (?:functions|what the page calls|steps)/mu,
-  runtime: /^# ---+ (?:runtime|frame|engine|library)/mu,
+  main: new RegExp(`^# ---+ (?:main|${earlierMarkers.main})`, 'mu'),
+  functions: new RegExp(`^# ---+ (?:functions|${earlierMarkers.functions})`, 'mu'),
+  runtime: new RegExp(`^# ---+ (?:runtime|${earlierMarkers.runtime})`, 'mu'),
 } as const;
 
-/** Distinguishes the per-host scripts from utilities such as triage.sh. */
+/** Begins the block of values, which ends at the first empty line. */
+export const valuesMarker = '# ---- values';
+
+/** The name of the runtime in digest files. */
+export const runtimeName = 'frame';
+
+/** Removes the header and the block of values. What remains of a job's script is the same on every host. */
+export function removeValues(script: string): string {
+  return script.slice(script.indexOf('\n\n')).replace(/^# ---- values\n(?:.+\n)*/mu, '');
+}
+
+/** Distinguishes the scripts of jobs from utilities such as triage.sh. */
 export const isRecoveryScript = memoizeLast((text) =>
   Object.values(markers).every((marker) => marker.test(text)),
 );
@@ -99,14 +108,6 @@ export function removeFunctions(
 ): string {
   const rest = functions.reduce((remaining, each) => remaining.replace(each.text, ''), text);
   return removeHeadings(rest).replace(/\n{2,}/gu, '\n');
-}
-
-/**
- * Replaces the value of PLAN_FAMILY with zeros. That digest changes with almost any edit of the inventory, so it would
- * make every script look changed to a reviewer.
- */
-export function maskPlanFamily(text: string): string {
-  return text.replace(/(?<=^readonly PLAN_FAMILY=')[0-9a-f]{8}(?='$)/mu, '00000000');
 }
 
 /** Matches a multi-line array constant. Such arrays list every host, and recur in most scripts of a bundle. */

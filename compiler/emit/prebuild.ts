@@ -5,21 +5,22 @@ import { builtFile, precompileTemplates } from './render.ts';
 import { loadTemplates } from './templates.ts';
 
 const templates = loadTemplates();
-const { script, preamble, recover, recoverAny, setUp, triage, watch } = templates;
-const { alerts, runbook, choice, review, runbookPage } = templates;
+const { script, preamble, recover, setUp, triage, watch } = templates;
+const { alerts, runbook, readme, review, runbookPage } = templates;
 const bash = [
   script,
   preamble,
   recover,
-  recoverAny,
   setUp,
+  templates.saveImages,
+  templates.serveImages,
   triage,
   watch,
   templates.reviewScript,
   ...Object.values(templates.scripts),
 ];
-const html = [runbookPage, templates.reviewPage, templates.manualPage];
+const html = [runbookPage, templates.reviewPage, templates.auditPage, templates.manualPage];
 writeFileSync(
   builtFile,
-  precompileTemplates([...bash, alerts, runbook, choice, review, templates.audit], html),
+  precompileTemplates([...bash, alerts, runbook, readme, review, templates.audit], html),
 );

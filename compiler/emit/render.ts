@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type Handlebars from 'handlebars';
 import loaded from 'handlebars/runtime.js';
-import { memoize } from './memoize.ts';
+import { memoize } from '../text/memoize.ts';
 import { type Inline, toMarkdown } from './runbook/inline.ts';
 import { sh } from './templates.ts';
 

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
-import { actions } from '../plan/names.ts';
+import { getJobName, roles } from '../plan/jobs.ts';
 import { loadMonitoring, loadSubjects } from './library.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
@@ -13,11 +13,10 @@ const folder = new URL('templates/', packageRoot);
 export function loadTemplates() {
   const read = (name: string) => readFileSync(new URL(name, folder), 'utf8');
   const listFiles = (directory: string) => readdirSync(new URL(directory, folder)).sort();
+  const readRuntime = (name: string) =>
+    `${read(`runtime/${name}.sh`)}\n${read('runtime/common.sh')}`.trimEnd();
   const subjects = loadSubjects();
-  const scripts = Object.entries(actions).map(([role, action]) => [
-    role,
-    read(`scripts/${action}.sh.hbs`),
-  ]);
+  const scripts = roles.map((role) => [role, read(`scripts/${getJobName(role)}.sh.hbs`)]);
   return {
     /** The header and main section of each kind of script. */
     scripts: Object.fromEntries(scripts) as Readonly<Record<Role, string>>,
@@ -25,7 +24,8 @@ export function loadTemplates() {
     script: read('script.sh.hbs'),
     /** The first lines of every script, which restart it in a clean environment. */
     preamble: read('preamble.sh.hbs'),
-    runtime: read('runtime.sh').trimEnd(),
+    /** The end of every job's script. That of the check lacks the functions that make changes. */
+    runtimes: { apply: readRuntime('apply'), check: readRuntime('check') },
     /** The functions that scripts can call, for each orchestrator. */
     library: {
       swarm: subjects.map(({ bash }) => bash.swarm).join('\n'),
@@ -35,11 +35,12 @@ export function loadTemplates() {
      * The files in templates/recover/ are inlined here, because the linker finds the functions that a script needs in
      * the text of a single template.
      */
-    recover: read('recover.sh.hbs').replace(/^\{\{> (\w+)\}\}\n/gmu, (_, part: string) =>
+    recover: read('recover.sh.hbs').replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
       read(`recover/${part}.sh.hbs`),
     ),
-    recoverAny: read('recover-any.sh.hbs'),
     setUp: read('set-up.sh.hbs'),
+    saveImages: read('save-images.sh.hbs'),
+    serveImages: read('serve-images.sh.hbs'),
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
     /** The functions that only triage.sh and watch.sh call. */
@@ -65,12 +66,12 @@ export function loadTemplates() {
     /** The layout of the manual's pages as HTML, and what they add to the runbook's style sheet. */
     manualPage: read('manual.html.hbs'),
     manualStyle: read('manual.css'),
-    /** The README.md of a bundle that is compiled before an incident. */
-    choice: read('choice.md.hbs'),
+    readme: read('readme.md.hbs'),
     review: read('review.md.hbs'),
     audit: read('audit.md.hbs'),
-    /** The layout of REVIEW.html, and what it adds to the runbook's style sheet. */
     reviewPage: read('review.html.hbs'),
+    /** The layout of AUDIT.html, and what it and REVIEW.html add to the runbook's style sheet. */
+    auditPage: read('audit.html.hbs'),
     reviewStyle: read('review.css'),
     reviewScript: read('review.sh'),
   } as const;

@@ -1,12 +1,13 @@
-// Emits triage.sh, watch.sh and the alert rules. They do not depend on the recovery host, so they are
-// identical in every directory of a bundle.
+// Emits triage.sh, watch.sh and the alert rules.
 
 import type { Host } from '../cluster/hosts.ts';
 import { apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
 import { renderStandalone } from './scripts/link.ts';
+import type { Option } from './scripts/option.ts';
 import type { EmittedFile } from './scripts/script.ts';
+import { triageOptions } from './scripts/utility-options.ts';
 import type { Templates } from './templates.ts';
 
 /**
@@ -40,11 +41,11 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
     DEADLINE_SWARM: '0', // report a Docker error instead of retrying
   };
   const library = templates.monitoringLibrary;
-  const renderScript = (template: string) =>
-    renderStandalone(plan, templates, template, { view, constants, library });
+  const renderScript = (template: string, options: readonly Option[]) =>
+    renderStandalone(plan, templates, template, options, { view, constants, library });
   return [
-    { path: 'triage.sh', mode: 0o755, text: renderScript(templates.triage) },
-    { path: 'before/watch.sh', mode: 0o755, text: renderScript(templates.watch) },
+    { path: 'triage.sh', mode: 0o755, text: renderScript(templates.triage, triageOptions) },
+    { path: 'before/watch.sh', mode: 0o755, text: renderScript(templates.watch, []) },
     { path: 'before/alerts.yml', mode: 0o644, text: render(templates.alerts, view) },
   ];
 }

@@ -1,11 +1,11 @@
 // Finds the usual path of a script: the functions that it reaches without entering a branch under a `# Rarely:`
 // comment.
 
-import { listNames } from '../bash/functions.ts';
-import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
+import { getOutline, listNames } from '../bash/functions.ts';
+import type { Outline } from '../bash/syntax.ts';
+import { memoize } from '../text/memoize.ts';
 import { readCondition } from './changes/collect.ts';
 import type { Condition } from './changes/list.ts';
-import { memoize } from './memoize.ts';
 
 interface ConditionalNode {
   readonly node: Outline;
@@ -14,24 +14,25 @@ interface ConditionalNode {
 
 /** The commands and words of a piece of bash, each with the conditions that comments declare for it. */
 export const listConditionalNodes = memoize((code): readonly ConditionalNode[] => {
-  const visit = (node: Outline, outer: readonly Condition[]): readonly ConditionalNode[] => {
+  const found: ConditionalNode[] = [];
+  const visit = (node: Outline, outer: readonly Condition[]): void => {
+    if (node.kind === 'command' || node.kind === 'word') found.push({ node, conditions: outer });
     const declared = 'comments' in node ? node.comments.flatMap(readCondition) : [];
-    if (declared.length === 0 && !/# (?:When|Rarely): /u.test(code.slice(node.start, node.end))) {
-      return flatten([node]).map((each) => ({ node: each, conditions: outer }));
-    }
+    const inner = declared.length === 0 ? outer : [...outer, ...declared];
     // The condition of an `if` is always evaluated, so a comment above the `if` applies only to its branches.
-    const isTest = (index: number) => index === 0 && code.startsWith('if ', node.start);
-    return [
-      { node, conditions: outer },
-      ...node.children.flatMap((child, index) =>
-        visit(child, isTest(index) ? outer : [...outer, ...declared]),
-      ),
-    ];
+    const test = node.kind === 'statement' && node.isIf ? node.children[0] : undefined;
+    for (const child of node.children) visit(child, child === test ? outer : inner);
   };
-  return parseOutline(code)
-    .flatMap((node) => visit(node, []))
-    .filter(({ node }) => node.kind === 'command' || node.kind === 'word');
+  for (const node of getOutline(code)) visit(node, []);
+  return found;
 });
+
+/** The words of a piece of bash that could name a function, each with its conditions. */
+const listPossibleCalls = memoize((code) =>
+  listConditionalNodes(code).flatMap(({ node, conditions }) =>
+    node.kind === 'word' ? listNames(node.text).map((name) => ({ name, conditions })) : [],
+  ),
+);
 
 /** The code of every function of a script by its name, including those of the main section. */
 export type Functions = ReadonlyMap<string, string>;
@@ -53,14 +54,11 @@ export function followUsualPath(
   const isUnusual = ({ text, isRare }: Condition) => isRare && !expected.includes(text);
   const reached = new Set<string>();
   const visit = (code: string): void => {
-    for (const { node, conditions } of listConditionalNodes(code)) {
-      if (node.kind !== 'word' || conditions.some(isUnusual)) continue;
-      for (const name of listNames(node.text)) {
-        const callee = functions.get(name);
-        if (callee === undefined || reached.has(name)) continue;
-        reached.add(name);
-        visit(callee);
-      }
+    for (const { name, conditions } of listPossibleCalls(code)) {
+      const callee = functions.get(name);
+      if (callee === undefined || reached.has(name) || conditions.some(isUnusual)) continue;
+      reached.add(name);
+      visit(callee);
     }
   };
   visit(start);

@@ -45,7 +45,7 @@ export const exampleInventory = `{
     // Where backups are copied: "USER@HOST:DIRECTORY", or "rclone": "REMOTE:PATH". Without a copy
     // elsewhere, losing every server loses everything.
     "rsync": null,
-    // The public keys that encrypt the copies: age-keygen -o backup.key
+    // The public keys that encrypt the copies, which a target requires: age-keygen -o backup.key
     "recipients": []
   }
   // During an incident, name the lost hosts: plan compile inventory.json --lost host-2,host-3

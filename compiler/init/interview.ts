@@ -47,18 +47,24 @@ async function askUntilValid(
   question: Question,
   { ask, say }: Prompter,
 ): Promise<string | null> {
-  const fallback = findDefault(question.path);
-  const shown = describeDefault(fallback);
   const known = new Set(listProblems(text).map(({ what }) => what));
+  const tryAnswer = (value: unknown) => {
+    const formattingOptions = { insertSpaces: true, tabSize: 2 };
+    const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
+    return { edited, problem: listProblems(edited).find(({ what }) => !known.has(what)) };
+  };
+  // Enter must not choose unencrypted copies, so with a target, it leaves the question of the key open.
+  const usual = findDefault(question.path);
+  const isExposing = question.path.includes('recipients') && tryAnswer(usual).problem !== undefined;
+  const fallback = isExposing ? undefined : usual;
+  const shown = describeDefault(fallback);
   say(`\n${describeSubject(text, question.path)}: ${question.hint}`);
   for (;;) {
     const answer = (await ask(`[${shown}] `))?.trim();
     if (answer === undefined) return null;
     const value = answer === '' || answer === shown ? fallback : parseAnswer(answer, question);
     if (value === undefined) return text;
-    const formattingOptions = { insertSpaces: true, tabSize: 2 };
-    const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
-    const [problem] = listProblems(edited).filter(({ what }) => !known.has(what));
+    const { edited, problem } = tryAnswer(value);
     if (problem === undefined) return edited;
     say(`${problem.what}. ${problem.remedy}`);
   }
@@ -71,8 +77,8 @@ function parseAnswer(answer: string, { path, isList }: Question): unknown {
 }
 
 /**
- * In a file these diagnostics are only notes, because existing inventories must keep passing --strict. In an interview,
- * the user can correct the answer at once.
+ * In a file these diagnostics are only notes, because set-up.sh tests the target on each server. In an interview, the
+ * user can correct the answer at once.
  */
 const likelyMistakes: readonly Code[] = ['INV059', 'INV065'];
 

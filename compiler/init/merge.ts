@@ -56,7 +56,7 @@ const backupQuestions = {
   rclone: createPlaceholder('where they copy them with rclone, as REMOTE:PATH (or null)'),
   recipients: [
     createPlaceholder(
-      'the public key that encrypts those copies, from: age-keygen -o backup.key (or null)',
+      'the public key that encrypts those copies, from: age-keygen -o backup.key (or null, if there are no copies)',
     ),
   ],
 };

@@ -2,7 +2,8 @@
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { canonicalAddress } from './address.ts';
-import type { ParsedInventory } from './parse.ts';
+import type { Locate } from './json.ts';
+import type { Inventory } from './schema.ts';
 
 /** Returns the host or remote of a target, or null for a local path: both tools need a colon before any slash. */
 export function getRemote(target: string): string | null {
@@ -25,7 +26,7 @@ export function findOwnHost(
 
 /** Returns a note unless backups are copied to a place that would survive the loss of every server. */
 export function checkOffHostCopy(
-  { inventory, locate }: ParsedInventory,
+  { inventory, locate }: { readonly inventory: Inventory; readonly locate: Locate },
   file: string,
 ): readonly Diagnostic[] {
   const { rsync, rclone } = inventory.before;

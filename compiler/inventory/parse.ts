@@ -15,6 +15,7 @@ import {
 import { fail, type Result } from '../diagnostics/result.ts';
 import { asRecord, isObject } from '../io/json.ts';
 import { describeCharacter, findUnusualCharacter, truncate } from '../text/characters.ts';
+import { hasTargetPassword } from '../text/passwords.ts';
 import { canonicalAddress } from './address.ts';
 import {
   type DetectedFileType,
@@ -70,7 +71,7 @@ export type ParseResult = Result<ParsedInventory>;
  *
  * @param file name for the diagnostics; nothing is read from it
  * @param lost host ids and zones given with `--lost`
- * @param irrelevant problems between fields that do not matter to the caller
+ * @param irrelevant problems that do not matter to the caller
  */
 export function parseInventory(
   text: string,
@@ -78,7 +79,9 @@ export function parseInventory(
   lost: readonly string[] = [],
   irrelevant: ReadonlySet<Code> = new Set(),
 ): ParseResult {
-  const secret = checkForPrivateKey(text, file);
+  const secret =
+    checkForPrivateKey(text, file) ??
+    (irrelevant.has('INV071') ? null : checkForTargetPassword(text, file));
   if (secret !== null) return fail(secret);
   const document = readJson(text, file);
   const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
@@ -124,6 +127,30 @@ function checkForPrivateKey(text: string, file: string): Diagnostic | null {
     why: 'The inventory is copied into the bundle, and from there to every host.',
     remedy: 'Remove the key. "age-keygen -y KEYFILE" prints the public key for before.recipients.',
   });
+}
+
+/** Reported like a private key. This reads the text, because a syntax error on the same line would print it too. */
+function checkForTargetPassword(text: string, file: string): Diagnostic | null {
+  for (const found of text.matchAll(/"(rsync|rclone)"\s*:\s*"((?:[^"\\\n]|\\.){0,2048})/gu)) {
+    const [, program = '', value = ''] = found;
+    if (!hasTargetPassword(decodeEscapes(value), program)) continue;
+    return createDiagnostic('INV071', file, {
+      what: `before.${program} on line ${text.slice(0, found.index).split('\n').length} contains a password`,
+      why: 'It would be written into the bundle, the logs and a command line that every user of a server can read.',
+      remedy:
+        'Remove the password. rsync logs in with the SSH key of root, and rclone with a remote from "sudo rclone config".',
+    });
+  }
+  return null;
+}
+
+/** Returns the value of the inside of a JSON string, or the text as it is if it has an invalid escape. */
+function decodeEscapes(text: string): string {
+  try {
+    return String(JSON.parse(`"${text}"`));
+  } catch {
+    return text;
+  }
 }
 
 /** A schema default cannot depend on another field, so this one is filled in beforehand. */

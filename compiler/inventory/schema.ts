@@ -39,10 +39,13 @@ export const defaultDataDirectory = {
 } as const;
 
 /**
- * The defaults of the `recovery` settings that parsing leaves out unless the inventory sets them. Filling them in would
+ * The defaults of the settings that parsing leaves out unless the inventory sets them. Filling them in would
  * change the digest of every inventory that was written before the setting existed.
  */
-export const omittedDefaults = { repairRows: true };
+export const omittedDefaults = {
+  recovery: { repairRows: true, acceptZoneLoss: [] as readonly string[] },
+  before: { allowUnencrypted: false },
+};
 
 interface Field {
   readonly description: string;
@@ -90,6 +93,12 @@ function isPath(pattern: RegExp): (value: string) => boolean {
 
 function path(field: Field) {
   return text('INV010', pathRule(absolutePath), absolutePath, field, isPath(absolutePath));
+}
+
+function zoneName(field: Field) {
+  const rule =
+    '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen';
+  return text('INV017', rule, hostId, field);
 }
 
 const addressRule =
@@ -248,16 +257,11 @@ export const hostObject = strict({
       examples: ['returning'],
     }),
   zone: orNull(
-    text(
-      'INV017',
-      '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
-      hostId,
-      {
-        description:
-          'The rack, room or region whose hosts can fail together. "plan quorum" shows what its loss does, and --lost accepts its name. No script depends on it.',
-        examples: ['frankfurt'],
-      },
-    ),
+    zoneName({
+      description:
+        'The rack, room or region whose hosts can fail together. "plan quorum" shows what its loss does, and --lost accepts its name. No script depends on it.',
+      examples: ['frankfurt'],
+    }),
   ),
   notes,
 }).meta({
@@ -452,8 +456,18 @@ export const recoveryObject = strict({
     .meta({
       description:
         "Whether the repair script may change an application's rows. With false, it only compares them and reports.",
-      default: omittedDefaults.repairRows,
+      default: omittedDefaults.recovery.repairRows,
       examples: [false],
+    }),
+  acceptZoneLoss: z
+    .array(zoneName({ description: 'A zone of this inventory.', examples: ['frankfurt'] }))
+    .max(32)
+    .optional()
+    .meta({
+      description:
+        'Zones whose loss is known to lose quorum, and that get no warning for it. No script depends on it.',
+      default: omittedDefaults.recovery.acceptZoneLoss,
+      examples: [['frankfurt']],
     }),
   owner: z
     .union(
@@ -516,7 +530,7 @@ export const recoveryObject = strict({
   .prefault({})
   .meta({ description: 'Recovery options.', examples: [{ host: 'host-1' }] });
 
-/** A backup destination. The pattern excludes options and inline credentials. */
+/** A backup destination. The pattern excludes options. */
 const target = (what: string, example: string) =>
   orNull(
     text(
@@ -541,12 +555,15 @@ export const beforeObject = strict({
     standard: 3,
     unit: 'hours',
   }),
-  keep: integer('Number of backups to keep on each host. The oldest are deleted first.', {
-    min: 1,
-    max: 1000,
-    standard: 14,
-    unit: 'snapshots',
-  }),
+  keep: integer(
+    'Days of backups to keep on each host, or hours if they are hourly. At least this number of backups stays, however old.',
+    {
+      min: 1,
+      max: 1000,
+      standard: 14,
+      unit: 'days or hours',
+    },
+  ),
   share: integer('Maximum share of the disk used by backups. The newest backup is always kept.', {
     min: 1,
     max: 50,
@@ -554,10 +571,13 @@ export const beforeObject = strict({
     unit: 'percent',
   }),
   rsync: target(
-    'rsync destination for off-host copies. Backups contain cluster secrets, so set recipients too.',
+    'rsync destination for off-host copies. Backups contain cluster secrets, so it needs recipients.',
     'backup@backup.example.com:acme/',
   ),
-  rclone: target('rclone destination (REMOTE:PATH) for off-host copies.', 's3:acme'),
+  rclone: target(
+    'rclone destination (REMOTE:PATH) for off-host copies. It needs recipients too.',
+    's3:acme',
+  ),
   proxy: orNull(
     text(
       'INV016',
@@ -586,6 +606,15 @@ export const beforeObject = strict({
         'Public keys (age or SSH) to encrypt backups to. Any one matching private key decrypts them.',
       examples: [[exampleRecipient]],
     }),
+  allowUnencrypted: z
+    .boolean()
+    .optional()
+    .meta({
+      description:
+        "Send off-host copies although there are no recipients. Whoever can read them has the cluster's CA key.",
+      default: omittedDefaults.before.allowUnencrypted,
+      examples: [true],
+    }),
   files: z
     .array(
       path({ description: 'A file on the server hosts.', examples: ['/root/control-plane.env'] }),
@@ -600,7 +629,7 @@ export const beforeObject = strict({
   .prefault({})
   .meta({
     description: 'Scheduled backups, taken by the scripts in before/.',
-    examples: [{ keep: 30, rsync: 'backup@backup.example.com:acme/' }],
+    examples: [{ schedule: 'hourly', keep: 72 }],
   });
 
 export const inventoryObject = strict({

@@ -25,11 +25,14 @@ export interface ZoneRisk extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
   readonly host: string;
 }
 
-/** Returns nothing for an inventory without zones. */
-export function listZoneRisks(cluster: ZonedCluster): readonly ZoneRisk[] {
+/** Returns nothing for an inventory without zones. That the loss of an `accepted` zone loses quorum is left out. */
+export function listZoneRisks(
+  cluster: ZonedCluster,
+  accepted: readonly string[] = [],
+): readonly ZoneRisk[] {
   return [
     ...describeMissingZones(cluster),
-    ...describeQuorumRisk(cluster),
+    ...describeQuorumRisk(cluster, accepted),
     ...describeBackupRisk(cluster),
   ];
 }
@@ -51,9 +54,14 @@ function describeMissingZones({ hosts }: ZonedCluster): readonly ZoneRisk[] {
   ];
 }
 
-function describeQuorumRisk({ hosts }: ZonedCluster): readonly ZoneRisk[] {
+function describeQuorumRisk(
+  { hosts }: ZonedCluster,
+  accepted: readonly string[],
+): readonly ZoneRisk[] {
   const servers = hosts.filter(({ mode }) => mode === 'server');
-  const fatal = assessPlacement(hosts).filter(({ verdict }) => verdict === 'lost');
+  const fatal = assessPlacement(hosts).filter(
+    ({ verdict, zone }) => verdict === 'lost' && !accepted.includes(zone),
+  );
   const [first] = fatal;
   if (first === undefined || servers.length === 0) return [];
   const isComplete = servers.every(({ zone }) => zone);

@@ -16,8 +16,8 @@ export interface ProcessResult {
 
 const maxOutputBytes = 64 * 1024 * 1024;
 
-// /bin/sh rather than zx's default, so that a missing or outdated bash can still be diagnosed.
-const shell = $({
+/** Starts a program, and never throws. It uses /bin/sh, so that a missing or outdated bash can still be diagnosed. */
+export const shell = $({
   shell: '/bin/sh',
   prefix: 'exec ',
   quote: quoteShellWord,

@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js';
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import {
   fail,
@@ -24,12 +25,18 @@ import {
 } from '../diagnostics/result.ts';
 import { truncate } from '../text/characters.ts';
 
-/** The size limit for user input, in bytes. */
-const inputLimit = 16 * 1024 * 1024;
+interface InputKind {
+  /** In bytes. */
+  readonly limit: number;
+  /** Whether bytes that are not text are replaced, and not refused. */
+  readonly mayBeDamaged: boolean;
+}
+
+const userInput: InputKind = { limit: 16 * 1024 * 1024, mayBeDamaged: false };
 /** Plans and other bundle files can be much larger than an inventory. */
-export const planLimit = 256 * 1024 * 1024;
-/** Earlier releases never trimmed a host's log. This holds eight years of hourly backups. */
-export const logLimit = 256 * 1024 * 1024;
+export const bundleInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: false };
+/** The limit holds eight years of hourly backups. A log quotes other programs, and a power cut can tear it. */
+export const logInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: true };
 
 /** Timeouts for a pipe with no writer and for one with a silent writer. */
 const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
@@ -42,8 +49,9 @@ export function inputName(file: string): string {
   return file === '-' ? standardInput : file;
 }
 
-/** Reads a file, a pipe or `-` in any common text encoding. */
-export async function readInputText(file: string, limit = inputLimit): Promise<Text> {
+/** Reads a file, a pipe or `-`. */
+export async function readInputText(file: string, input = userInput): Promise<Text> {
+  const { limit } = input;
   let descriptor: number | null = null;
   try {
     const isStandard = file === '-' || file === '/dev/stdin';
@@ -54,7 +62,7 @@ export async function readInputText(file: string, limit = inputLimit): Promise<T
     // Opened by Node as a stream, a pipe or socket no longer blocks a read.
     if (isStandard && !kind.isFile()) process.stdin.pause();
     const read = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
-    return read.ok ? decodeText(file, read.bytes) : unreadable(file, read.reason);
+    return read.ok ? decodeText(file, read.bytes, input) : unreadable(file, read.reason);
   } catch (error) {
     return unreadable(file, describeError(error));
   } finally {
@@ -65,17 +73,20 @@ export async function readInputText(file: string, limit = inputLimit): Promise<T
 /** Reads several inputs, and reports every one that cannot be read. */
 export async function readInputTexts(
   files: readonly string[],
-  limit = inputLimit,
+  kind = userInput,
 ): Promise<Result<{ texts: readonly string[] }>> {
-  const inputs = await Promise.all(files.map((file) => readInputText(file, limit)));
+  const inputs = await Promise.all(files.map((file) => readInputText(file, kind)));
   const texts = inputs.flatMap((input) => (input.ok ? [input.text] : []));
   return texts.length === files.length ? { ok: true, texts } : fail(...listFailures(inputs));
 }
 
 /** Reads a bundle file without normalization, because digests are computed from the text. */
 export function readBundleText(file: string): Text {
-  const read = readFileBytes(file, planLimit);
-  return read.ok ? decodeUtf8(file, read.bytes) : unreadable(file, read.reason);
+  const read = readFileBytes(file, bundleInput.limit);
+  if (!read.ok) return unreadable(file, read.reason);
+  return isUtf8(read.bytes)
+    ? { ok: true, text: read.bytes.toString() }
+    : unreadable(file, 'it is not UTF-8');
 }
 
 /**
@@ -157,59 +168,16 @@ function readSome(descriptor: number, buffer: Buffer): number | null {
   }
 }
 
-/** Detects the encoding and normalizes line endings. */
-function decodeText(file: string, bytes: Buffer): Text {
-  const encoding = detectEncoding(bytes);
-  if (encoding !== null) {
-    // Without `stream`, Node 20 takes Windows-1252 for Latin-1, which has no dashes and quotation marks.
-    const text = new TextDecoder(encoding).decode(bytes, { stream: true });
-    return { ok: true, text: text.replace(/\r\n?/gu, '\n') };
-  }
-  return decodeUtf8(file, bytes);
-}
-
-function decodeUtf8(file: string, bytes: Buffer): Text {
-  if (isUtf8(bytes)) return { ok: true, text: bytes.toString('utf8') };
-  const isArchive = bytes.toString('hex', 0, 2) === '1f8b';
-  return unreadable(
-    file,
-    isArchive
-      ? 'it is an archive; unpack it first'
-      : `its encoding is not known (line ${firstBadLine(bytes)}); save it as UTF-8`,
-  );
-}
-
-/** The encoding of a text that begins with two ASCII characters, as JSON, YAML and PEM do. */
-function detectEncoding(bytes: Buffer): string | null {
-  const [first, second] = bytes;
-  const mark = bytes.toString('hex', 0, 2);
-  if (mark === 'fffe' || (second === 0 && first !== 0)) return 'utf-16le';
-  if (mark === 'feff' || (first === 0 && second !== 0)) return 'utf-16be';
-  if (isUtf8(bytes)) return 'utf-8';
-  return foreign.test(bytes.toString('latin1')) ? null : 'windows-1252';
-}
-
-/**
- * Signs that the text is not Windows-1252: control characters, three accented letters in a row
- * (Cyrillic, Greek), or symbols inside a word (Polish, DOS code pages).
- */
-const foreign = new RegExp(
-  [
-    String.raw`[\x00-\x08\x81\x8d\x8f\x90\x9d]`,
-    String.raw`[\xc0-\xff]{3}`,
-    String.raw`[a-z](?:[\x80\x82-\x84\x88]|[\x85-\x89\x8b\x91\x93-\x99\x9b\xa1-\xb6\xb8-\xbf][a-z])`,
-  ].join('|'),
-  'iu',
-);
-
-/** The number of the first line that is not UTF-8. */
-function firstBadLine(bytes: Buffer): number {
-  let [line, start] = [1, 0];
-  for (let end = bytes.indexOf(10); end >= 0; end = bytes.indexOf(10, start)) {
-    if (!isUtf8(bytes.subarray(start, end))) break;
-    [line, start] = [line + 1, end + 1];
-  }
-  return line;
+/** Decodes UTF-8, or UTF-16 if the file begins with its byte order mark, and normalizes line endings. */
+function decodeText(file: string, bytes: Buffer, { mayBeDamaged }: InputKind): Text {
+  const text = legacyHookDecode(bytes).replace(/\r\n?/gu, '\n');
+  const undecodable = isUtf8(bytes) ? -1 : text.indexOf('\ufffd');
+  if (undecodable < 0) return { ok: true, text };
+  if (bytes.toString('hex', 0, 2) === '1f8b')
+    return unreadable(file, 'it is an archive; unpack it first');
+  if (mayBeDamaged) return { ok: true, text };
+  const line = text.slice(0, undecodable).split('\n').length;
+  return unreadable(file, `line ${line} is not UTF-8; save the file as UTF-8`);
 }
 
 function unreadable(given: string, reason: string): Result<never> {

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { gzipSync } from 'fflate';
-import { memoize } from '../emit/memoize.ts';
+import { memoize } from '../text/memoize.ts';
 import { type Entry, endOfArchive, entryBlocks } from './tar.ts';
 
 export interface Written {
@@ -58,7 +58,7 @@ export function writeArchive(file: string, entries: readonly CompressedEntry[]):
   try {
     for (const members of [...entries, [lastMember]]) {
       const part = Buffer.concat(members);
-      for (let at = 0; at < part.length; ) at += writeSync(descriptor, part, at);
+      for (let at = 0; at < part.length;) at += writeSync(descriptor, part, at);
       hash.update(part);
       bytes += part.length;
     }

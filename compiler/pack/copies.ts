@@ -1,8 +1,8 @@
 // Reviewers read each shared function once, so every copy of it in a bundle must be identical.
 
-import { extractFunctions, getGeneratedSection, splitScript } from '../emit/parts.ts';
-import { runtimeName } from '../emit/review/reading-list.ts';
+import { extractFunctions, getGeneratedSection, runtimeName, splitScript } from '../emit/parts.ts';
 import { sha256 } from '../io/sha256.ts';
+import { getScriptRole } from '../plan/jobs.ts';
 
 /** A group of scripts that have identical functions and an identical runtime. */
 interface Variant {
@@ -44,9 +44,10 @@ export function findDifferingCopies(index: SharedCodeIndex) {
   });
 }
 
-function listPieces(code: string, { script }: Variant) {
+function listPieces(code: string, { script, paths: [path = ''] }: Variant) {
   const { functions, runtime } = splitScript(script);
   // A utility such as recover.sh has no runtime, and its own functions come before the shared ones.
   if (runtime === '') return extractFunctions(code).functions;
-  return [...functions, { name: runtimeName, text: runtime }];
+  const name = getScriptRole(path) === 'check' ? `${runtimeName} of the check` : runtimeName;
+  return [...functions, { name, text: runtime }];
 }

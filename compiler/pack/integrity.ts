@@ -2,13 +2,20 @@
 // review.sh gives the same verdict on a host.
 
 import * as z from 'zod';
-import { checkLineEndings, manifestName, readManifest, signatureName } from '../bundle/bundle.ts';
-import { mapScriptHosts, type ScriptHosts } from '../bundle/detect.ts';
-import { findOmittedFiles, type Holder, mapHolders } from '../bundle/holders.ts';
+import { findOmittedFiles, type Holder, mapHolders, type ScriptHosts } from '../bundle/holders.ts';
+import {
+  checkLineEndings,
+  lockName,
+  manifestName,
+  readManifest,
+  signatureName,
+} from '../bundle/manifest.ts';
 import { findModeProblems, modeAdvice } from '../bundle/modes.ts';
 import { type HostId, id } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
+import { listEarlierPlanPaths, mapEarlierHolders, mapEarlierScripts } from '../earlier/bundles.ts';
+import { tryParseJson } from '../io/json.ts';
 import { sha256 } from '../io/sha256.ts';
 import { findDifferingCopies } from './copies.ts';
 import type { BundleScan } from './scan.ts';
@@ -22,7 +29,10 @@ export interface CheckedBundle {
   readonly cluster: z.infer<typeof planObject>['cluster'] | null;
   /** The host to restore on, if the bundle was compiled for a loss of quorum. */
   readonly recoveryHost: HostId | null;
-  readonly scripts: ScriptHosts;
+  /** Whether the bundle has the layout of releases up to plan/8. */
+  readonly isEarlier: boolean;
+  /** The plans that match their checksums, as they are stored, by folder. A current bundle has one. */
+  readonly plans: ReadonlyMap<string, unknown>;
   readonly holders: ReadonlyMap<string, Holder>;
   /** The files that a per-host archive leaves out. */
   readonly omitted: ScriptHosts;
@@ -51,22 +61,32 @@ export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle:
     return fail(problem('BUN030', name, `no valid ${manifestName} found in ${name}`));
   }
   const sums = new Map(entries.map((entry) => [entry.path, entry.sha256]));
-  const plans = [...texts].flatMap(([path, json]) =>
-    files.get(path)?.sha256 === sums.get(path) ? readPlanFile(path, json) : [],
+  const plans = new Map(
+    listEarlierPlanPaths(texts.keys())
+      .filter((path) => files.get(path)?.sha256 === sums.get(path))
+      .map((path) => [path.slice(0, -'plan.json'.length), tryParseJson(texts.get(path) ?? '')]),
   );
-  const scripts = new Map(plans.flatMap((plan) => [...plan.scripts]));
-  const holders = mapHolders([...sums.keys()], scripts);
+  const isEarlier = !sums.has(lockName);
+  const paths = [...sums.keys()];
+  const holders = isEarlier
+    ? mapEarlierHolders(paths, mapEarlierScripts(plans))
+    : mapHolders(paths);
   const omitted = findOmittedFiles(holders, (path) => files.has(path));
 
-  const cluster = plans[0]?.cluster ?? null;
-  const [withScripts, leftOut] = [new Set(scripts.values()), new Set(omitted.values())];
+  const [plan] = plans.values();
+  const cluster = planObject.safeParse(plan).data?.cluster ?? null;
+  const withScripts = new Set(
+    [...holders.values()].flatMap((each) => (each.kind === 'script' ? each.host : [])),
+  );
+  const leftOut = new Set(omitted.values());
   const hosts = (cluster?.hosts ?? []).map(({ id }) => id).filter((id) => withScripts.has(id));
   const bundle = {
     manifest: sha256(text),
     sums,
     cluster,
-    recoveryHost: plans[0]?.recoveryHost ?? null,
-    scripts,
+    recoveryHost: incidentObject.safeParse(plan).data?.recovery.host ?? null,
+    isEarlier,
+    plans,
     holders,
     omitted,
     present: hosts.filter((host) => !leftOut.has(host)),
@@ -120,19 +140,6 @@ const incidentObject = z.object({
   quorum: z.object({ verdict: z.literal('lost') }),
   recovery: z.object({ host: id }),
 });
-
-function readPlanFile(path: string, json: string) {
-  const [, folder] = /^((?:[^/]+\/)?)plan\.json$/u.exec(path) ?? [];
-  if (folder === undefined) return [];
-  try {
-    const value: unknown = JSON.parse(json);
-    const { cluster } = planObject.parse(value);
-    const recoveryHost = incidentObject.safeParse(value).data?.recovery.host ?? null;
-    return [{ cluster, recoveryHost, scripts: mapScriptHosts(value, folder) }];
-  } catch {
-    return [];
-  }
-}
 
 const findingCodes = {
   changed: 'BUN031',

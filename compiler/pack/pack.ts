@@ -3,9 +3,9 @@
 import { mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { manifestName, signatureName } from '../bundle/bundle.ts';
 import { findEnclosingBundle } from '../bundle/detect.ts';
 import type { Holder } from '../bundle/holders.ts';
+import { manifestName, signatureName } from '../bundle/manifest.ts';
 import { isExecutable } from '../bundle/modes.ts';
 import { openStagingArea } from '../bundle/staging.ts';
 import { exists, isFile } from '../bundle/tree.ts';
@@ -93,7 +93,7 @@ export async function packBundle(directory: string, request: PackRequest): Promi
 
   const unlisted = new Map([...scanned.scan.texts].filter(([path]) => !bundle.sums.has(path)));
   if (request.key !== null) {
-    const signed = signManifest(unlisted.get(manifestName) ?? '', request.key);
+    const signed = await signManifest(unlisted.get(manifestName) ?? '', request.key);
     if (!signed.ok) {
       const what = `${manifestName} cannot be signed with ${request.key}: ${signed.reason}`;
       return reportCannotRun([problem('BUN040', request.key, what)]);

@@ -1,23 +1,27 @@
 // Signs and verifies SHA256SUMS with ssh-keygen.
 
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { manifestName, signatureName } from '../bundle/bundle.ts';
+import type { ProcessOutput } from 'zx/core';
+import { manifestName, signatureName } from '../bundle/manifest.ts';
 import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
+import { shell } from '../io/process.ts';
 
 /** Prevents the signature from being reused for any other purpose. */
 const namespace = 'plan-bundle';
 
 /** ssh-keygen may prompt for a passphrase. */
-export function signManifest(manifest: string, key: string): Result<{ text: string }, Reason> {
-  return inFolder((folder) => {
-    const file = join(folder, manifestName);
-    writeFileSync(file, manifest);
-    const { status, message } = runKeygen(['-Y', 'sign', '-n', namespace, '-f', key, file], null);
-    if (status !== 0) return failBecause(message);
-    return { ok: true, text: readFileSync(join(folder, signatureName), 'utf8') };
+export function signManifest(
+  manifest: string,
+  key: string,
+): Promise<Result<{ text: string }, Reason>> {
+  return inFolder(manifest, async (file, signatureFile) => {
+    const ran = await shell({
+      stdio: ['inherit', 'pipe', 'pipe'],
+    })`ssh-keygen -Y sign -n ${namespace} -f ${key} ${file}`;
+    const { valid, message } = readAnswer(ran);
+    return valid ? { ok: true, text: readFileSync(signatureFile, 'utf8') } : failBecause(message);
   });
 }
 
@@ -33,36 +37,32 @@ export function checkSignature(
   manifest: string,
   signature: string,
   { allowed, identity }: { readonly allowed: string; readonly identity: string },
-): SignatureAnswer {
-  return inFolder((folder) => {
-    const file = join(folder, signatureName);
-    writeFileSync(file, signature);
-    const names = ['-f', allowed, '-I', identity, '-n', namespace, '-s', file];
-    const { status, message } = runKeygen(['-Y', 'verify', ...names], manifest);
-    return { valid: status === 0, ran: status !== null, message };
+): Promise<SignatureAnswer> {
+  return inFolder(manifest, async (file, signatureFile) => {
+    writeFileSync(signatureFile, signature);
+    const names = ['-f', allowed, '-I', identity, '-n', namespace, '-s', signatureFile];
+    return readAnswer(await shell({ timeout: '30s' })`ssh-keygen -Y verify ${names} <${file}`);
   });
 }
 
-/** With null input, stdin is inherited for the passphrase prompt. */
-function runKeygen(argv: readonly string[], input: string | null) {
-  const { status, signal, error, stdout, stderr } = spawnSync('ssh-keygen', argv, {
-    encoding: 'utf8',
-    ...(input === null ? { stdio: ['inherit', 'pipe', 'pipe'] } : { input, timeout: 30_000 }),
-  });
-  // An exit status outranks an error: ssh-keygen rejects a malformed signature without reading its
-  // input, which Node may report as EPIPE.
-  if (status !== null) {
-    return { status, message: `${stderr}${stdout}`.trim().replaceAll(/\s*\n\s*/gu, '; ') };
-  }
-  const reason =
-    error === undefined ? `was killed by ${signal}` : `cannot be run: ${error.message}`;
-  return { status, message: `ssh-keygen ${reason}` };
+function readAnswer({ exitCode, signal, stdall }: ProcessOutput): SignatureAnswer {
+  const output = stdall.trim().replaceAll(/\s*\n\s*/gu, '; ');
+  if (signal !== null)
+    return { valid: false, ran: false, message: `ssh-keygen was killed by ${signal}` };
+  // These are the shell's statuses for a program that it cannot start.
+  if (exitCode === 126 || exitCode === 127)
+    return { valid: false, ran: false, message: `ssh-keygen cannot be run: ${output}` };
+  return { valid: exitCode === 0, ran: true, message: output };
 }
 
-function inFolder<Result>(use: (folder: string) => Result): Result {
+async function inFolder<Result>(
+  manifest: string,
+  use: (file: string, signatureFile: string) => Promise<Result>,
+): Promise<Result> {
   const folder = mkdtempSync(join(tmpdir(), 'plan-sign-'));
   try {
-    return use(folder);
+    writeFileSync(join(folder, manifestName), manifest);
+    return await use(join(folder, manifestName), join(folder, signatureName));
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

@@ -1,6 +1,6 @@
 // Verifies the checksums, digest and signature of a bundle directory or archive.
 
-import { manifestName, signatureName } from '../bundle/bundle.ts';
+import { manifestName, signatureName } from '../bundle/manifest.ts';
 import { isDirectory } from '../bundle/tree.ts';
 import type { HostId } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
@@ -11,12 +11,15 @@ import {
   describeFinding,
   describeMissingPlan,
 } from './integrity.ts';
+import { compareWithLock, type Lock } from './lock.ts';
 import { type BundleScan, scanBundle } from './scan.ts';
 import { checkSignature } from './sign.ts';
 
 export interface VerifyRequest {
   /** The expected SHA-256 of SHA256SUMS. */
   readonly digest: string | null;
+  /** The committed copy of bundle.lock that the bundle has to match. */
+  readonly lock?: Lock;
   /** Who may have signed it: a file of allowed signers and one of its identities; or null. */
   readonly signer: { readonly allowed: string; readonly identity: string } | null;
 }
@@ -46,10 +49,11 @@ export async function verifyBundle(
   if (!checked.ok) return reportCannotRun(checked.diagnostics);
   const { bundle } = checked;
   if (bundle.cluster === null) return reportCannotRun([describeMissingPlan(target)]);
-  const signature = signatureProblems(target, scan, request);
+  const signature = await signatureProblems(target, scan, request);
   if (signature.some(({ code }) => code === 'BUN043')) return reportCannotRun(signature);
   const problems = [
     ...digestProblems(target, bundle, request),
+    ...(request.lock === undefined ? [] : compareWithLock(target, bundle, request.lock)),
     ...signature,
     ...bundle.findings.map((finding) => describeFinding(finding, target)),
   ];
@@ -79,15 +83,15 @@ function digestProblems(
   return [problem('BUN041', target, what)];
 }
 
-function signatureProblems(
+async function signatureProblems(
   target: string,
   { texts }: BundleScan,
   { signer }: VerifyRequest,
-): readonly Diagnostic[] {
+): Promise<readonly Diagnostic[]> {
   if (signer === null) return [];
   const signature = texts.get(signatureName);
   if (signature === undefined) return [problem('BUN042', target, 'it has no signature')];
-  const answer = checkSignature(texts.get(manifestName) ?? '', signature, signer);
+  const answer = await checkSignature(texts.get(manifestName) ?? '', signature, signer);
   if (answer.valid) return [];
   const what = `the signature is not valid for ${signer.identity}: ${answer.message}`;
   return [problem(answer.ran ? 'BUN042' : 'BUN043', target, answer.ran ? what : answer.message)];

@@ -35,7 +35,8 @@ export async function chooseFromEvidence(
   if (!inputs.ok) return reportCannotRun(inputs.diagnostics);
   const { texts } = inputs;
   const inventoryText = String(texts.at(-1));
-  const parsed = parseInventory(inventoryText, file, request.lost);
+  // Naming the best host sends no backup anywhere. Compiling its bundle makes every check.
+  const parsed = parseInventory(inventoryText, file, request.lost, new Set(['INV058'] as const));
   if (!parsed.ok) {
     const sources = new Map([[file, inventoryText]]);
     return { ...reportProblems(parsed.diagnostics), sources };

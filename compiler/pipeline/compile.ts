@@ -1,12 +1,10 @@
 // The compile pipeline, from an inventory or plan to a bundle on disk.
 
 import { dirname, join } from 'node:path';
-import { emitBundle, emitPlanBundle, withTools } from '../bundle/bundle.ts';
 import { type DeliveredBundle, type Destination, deliverBundle } from '../bundle/deliver.ts';
-import { findPlans, inferCompileOptions } from '../bundle/detect.ts';
+import { findPlan, inferCompileOptions } from '../bundle/detect.ts';
 import { exists } from '../bundle/tree.ts';
 import type { Checks } from '../check/check.ts';
-import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import {
   applyStrict,
@@ -19,10 +17,12 @@ import { loadTemplates } from '../emit/templates.ts';
 import { checkOffHostCopy } from '../inventory/off-host.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { inputName, planLimit, readInputText } from '../io/read.ts';
+import { bundleInput, inputName, readInputText } from '../io/read.ts';
+import { selectBackupTargets } from '../plan/backup-targets.ts';
 import { buildPlan } from '../plan/build.ts';
-import { withDigest } from '../plan/digest.ts';
 import type { Plan } from '../plan/ir.ts';
+import { getScriptPath } from '../plan/jobs.ts';
+import { listRecoveryHosts } from '../plan/steps.ts';
 import {
   asPlanned,
   type FoundTool,
@@ -31,9 +31,11 @@ import {
   inspectTools,
   toolFiles,
 } from '../tools/inspect.ts';
+import { emitBundle, withTools } from './assemble.ts';
 
 export type CompileResult = Report<
   DeliveredBundle & {
+    /** One for each possible recovery host. */
     readonly plans: readonly PlanSummary[];
     /** The tools in the bundle. `ran`: it was run on this machine to find its version. */
     readonly tools: readonly ToolSummary[];
@@ -83,17 +85,17 @@ export async function compileText(
   const parsed = applyStrict(parseInventory(text, file, getLostHosts(request)), request.strict);
   if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
 
-  const inspected = applyStrict(findTools(request, checks), request.strict);
+  const inspected = applyStrict(await findTools(request, checks), request.strict);
   const warnings = [...parsed.diagnostics, ...inspected.diagnostics];
   if (!inspected.ok) return { ...reportProblems(warnings), sources };
 
-  const plans = buildPlans(parsed.inventory, inspected.tools);
-  const files = withTools(emitBundle(plans, text, loadTemplates()), toolFiles(inspected.tools));
+  const plan = buildPlan(parsed.inventory, asPlanned(inspected.tools));
+  const files = withTools(emitBundle(plan, text, loadTemplates()), toolFiles(inspected.tools));
 
   const destination = request.destination ?? getDefaultDestination(file, parsed.inventory);
   const delivery = await deliverBundle(files, destination, checks);
-  const notes = isTimeForAdvice(plans, destination) ? checkOffHostCopy(parsed, file) : [];
-  const report = summarizeDelivery(delivery, plans, inspected.tools);
+  const notes = isTimeForAdvice(plan, destination) ? checkOffHostCopy(parsed, file) : [];
+  const report = summarizeDelivery(delivery, plan, inspected.tools);
   return { ...report, diagnostics: [...warnings, ...notes, ...report.diagnostics], sources };
 }
 
@@ -104,7 +106,10 @@ function getLostHosts({ lost, destination }: CompileRequest): readonly string[] 
 }
 
 /** Without --tools, a comparison assumes the tools that the existing bundle lists. */
-function findTools({ tools = null, destination }: CompileRequest, checks: Checks): Inspected {
+async function findTools(
+  { tools = null, destination }: CompileRequest,
+  checks: Checks,
+): Promise<Inspected> {
   if (tools !== null) {
     checks.progress('Checking the tools');
     return inspectTools(tools);
@@ -122,19 +127,8 @@ function getDefaultDestination(file: string, { cluster }: Inventory): Destinatio
  * Whether to print advice on the cluster's design. It would distract during an incident, and a daily --check should
  * print nothing if all is well.
  */
-function isTimeForAdvice(plans: readonly Plan[], { compareOnly }: Destination): boolean {
-  return !compareOnly && plans.every(({ quorum }) => quorum.verdict !== 'lost');
-}
-
-/** The plans of a valid inventory: one, or before an incident one for each candidate. */
-export function buildPlans(
-  inventory: Inventory,
-  tools: readonly FoundTool[] = [],
-): readonly Plan[] {
-  const quorum = assessQuorum(inventory);
-  return listRecoveryCandidates(inventory)
-    .map((choice) => buildPlan(inventory, quorum, choice))
-    .map((plan) => (tools.length === 0 ? plan : withDigest({ ...plan, tools: asPlanned(tools) })));
+function isTimeForAdvice({ quorum }: Plan, { compareOnly }: Destination): boolean {
+  return !compareOnly && quorum.verdict !== 'lost';
 }
 
 /** Regenerates a bundle from its plan.json. */
@@ -153,24 +147,32 @@ export async function emitFromPlan(
   const inspected = findPlannedTools(dirname(file), plan.tools ?? []);
   if (!inspected.ok) return reportCannotRun(inspected.diagnostics);
 
-  const emitted = emitPlanBundle(plan, inventory.text, loadTemplates());
+  const emitted = emitBundle(plan, inventory.text, loadTemplates());
   const files = withTools(emitted, toolFiles(inspected.tools));
   const delivery = await deliverBundle(files, destination, checks);
-  return summarizeDelivery(delivery, [plan], inspected.tools);
+  const report = summarizeDelivery(delivery, plan, inspected.tools);
+  return { ...report, diagnostics: [...checkWithheldCopies(plan, file), ...report.diagnostics] };
+}
+
+function checkWithheldCopies({ cluster }: Plan, file: string): readonly Diagnostic[] {
+  const { withheld } = selectBackupTargets(cluster.before);
+  if (withheld === null) return [];
+  return [
+    createDiagnostic('PLAN009', inputName(file), {
+      what: withheld.what,
+      why: 'The scripts recover as usual, and take local backups, but each backup ends with an error.',
+      remedy: `To send the copies, ${withheld.remedy}.`,
+    }),
+  ];
 }
 
 /** A file that cannot be read and one that is invalid end the command with different statuses. */
 type FileResult<Success> = Result<Success, { report: Report<never> }>;
 
-/** Lists the plan.json files of a bundle directory. Any other path has none. */
-export function listPlanFiles(path: string): readonly string[] {
-  return [...findPlans(path).keys()].map((folder) => join(path, folder, 'plan.json'));
-}
-
 export async function readPlanFile(file: string): Promise<FileResult<{ plan: Plan }>> {
-  const inside = listPlanFiles(file);
-  if (inside.length > 0) return { ok: false, report: reportCannotRun([notOnePlan(file, inside)]) };
-  const input = await readInputText(file, planLimit);
+  const inside = findPlan(file);
+  if (inside !== null) return { ok: false, report: reportCannotRun([notAPlan(file, inside.file)]) };
+  const input = await readInputText(file, bundleInput);
   if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
   // Imported lazily, because the plan's schema is slow to load, and compiling an inventory does not need it.
   const { readPlan } = await import('../plan/read.ts');
@@ -192,11 +194,11 @@ async function readInventoryOfPlan(
   return { ok: false, report: reportProblems([foreignInventory(file, planFile)]) };
 }
 
-function notOnePlan(directory: string, plans: readonly string[]): Diagnostic {
+function notAPlan(directory: string, plan: string): Diagnostic {
   return createDiagnostic('BUN001', directory, {
     what: `${directory} cannot be read: it is a directory`,
-    why: 'The command needs one plan.',
-    remedy: `Specify a file in it: ${plans.join(' or ')}.`,
+    why: 'The command needs a plan.',
+    remedy: `Specify a file in it: ${plan}.`,
   });
 }
 
@@ -210,23 +212,23 @@ function foreignInventory(file: string, plan: string): Diagnostic {
 
 function summarizeDelivery(
   { result, ...report }: Report<DeliveredBundle>,
-  plans: readonly Plan[],
+  plan: Plan,
   tools: readonly FoundTool[],
 ): CompileResult {
   if (result === null) return { ...report, result };
   const summaries = {
-    plans: plans.map(summarizePlan),
+    plans: listRecoveryHosts(plan).map((host) => summarizeRecovery(plan, host)),
     tools: tools.map(({ file, ...tool }) => tool),
   };
   return { ...report, result: { ...result, ...summaries } };
 }
 
-function summarizePlan(plan: Plan): PlanSummary {
+function summarizeRecovery({ cluster, recovery, quorum }: Plan, host: string): PlanSummary {
   return {
-    name: plan.name,
-    recoveryHost: plan.recovery.host,
-    because: plan.recovery.because,
-    quorum: plan.quorum.words,
-    first: plan.scripts[0]?.path ?? '',
+    name: `${cluster.name}-${host}`,
+    recoveryHost: host,
+    because: recovery.because,
+    quorum: quorum.words,
+    first: getScriptPath('prepare', host),
   };
 }

@@ -38,7 +38,7 @@ export function swarmAddress(host: Host): string {
   return `${bracketed(host.addresses[0])}:${swarmPort}`;
 }
 
-/** Returns the name that prefixes this plan's recovery directories on the hosts, and its etcd cluster token. */
-export function runName({ name, runDigest }: Pick<Plan, 'name' | 'runDigest'>): string {
-  return `${name}-${runDigest.slice(0, 12)}`;
+/** Returns the name that prefixes the directories of this plan's recoveries on that host, and their etcd cluster token. */
+export function runName({ cluster, runDigest }: Plan, recoveryHost: string): string {
+  return `${cluster.name}-${recoveryHost}-${runDigest.slice(0, 12)}`;
 }

@@ -1,33 +1,32 @@
-// Builds the plan for one recovery host.
+// Builds the plan of an inventory.
 
-import type { Quorum, RecoveryChoice } from '../cluster/quorum.ts';
+import { assessQuorum, planRecoveryHost } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { getRelease } from '../package/version.ts';
+import type { BundledTool } from '../tools/tool.ts';
 import { withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
 import { digestInventory, digestRun } from './identity.ts';
 import type { Plan } from './ir.ts';
-import { planScripts } from './scripts.ts';
+import { planScripts, planSteps } from './scripts.ts';
 
-/**
- * Builds the plan for one recovery host. Throws if quorum is intact, or if the chosen host is not in the inventory.
- * Validation rejects both cases, so either one is a bug in the caller.
- */
-export function buildPlan(inventory: Inventory, quorum: Quorum, choice: RecoveryChoice): Plan {
+/** Throws if quorum is intact, or if no server can be the recovery host. Validation rejects both cases. */
+export function buildPlan(inventory: Inventory, bundled: readonly BundledTool[] = []): Plan {
   const { recovery, swarm, hosts } = inventory;
+  const choice = planRecoveryHost(inventory);
+  if (choice === null) throw new Error('no host to recover on');
   const chosen = hosts.find(({ id }) => id === choice.host);
-  if (chosen === undefined) throw new Error(`no host ${choice.host} to recover on`);
   const { tools, ...settings } = recovery;
   const usesSwarm = inventory.orchestrator === 'swarm';
   const { swarm: _, ...commonDeadlines } = recovery.deadlines;
   const deadlines = usesSwarm ? recovery.deadlines : commonDeadlines;
-  const { verdict, servers, lost, threshold, words } = quorum;
+  const { verdict, servers, lost, threshold, words } = assessQuorum(inventory);
   if (verdict === 'kept') throw new Error('quorum is not lost: there is nothing to plan');
   return withDigest({
     format: planFormat as typeof planFormat,
     digest: '',
     compiler: getRelease(),
-    name: `${inventory.cluster}-${chosen.id}`,
+    name: chosen === undefined ? inventory.cluster : `${inventory.cluster}-${chosen.id}`,
     inventory: digestInventory(inventory),
     runDigest: digestRun(inventory),
     cluster: {
@@ -44,6 +43,8 @@ export function buildPlan(inventory: Inventory, quorum: Quorum, choice: Recovery
     },
     recovery: { ...settings, ...choice, deadlines, toolsDirectory: tools.directory },
     quorum: { verdict, servers, lost, threshold, words },
-    scripts: planScripts(inventory, chosen),
+    scripts: planScripts(inventory),
+    steps: planSteps(inventory, chosen),
+    ...(bundled.length === 0 ? {} : { tools: bundled }),
   });
 }

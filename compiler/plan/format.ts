@@ -1,7 +1,7 @@
 // The version of the plan format.
 
 /** Incremented whenever the schema changes. read.ts reads all earlier versions. */
-export const planFormat = 'plan/8';
+export const planFormat = 'plan/9';
 
 /** Parses the number from a format such as `plan/4`, or returns null. */
 export function formatNumber(format: unknown): number | null {

@@ -31,9 +31,10 @@ export function digestRun(inventory: Inventory): string {
  */
 export function digestFamily({ cluster, recovery }: Plan): string {
   const hosts = cluster.hosts.map(omitLabels);
+  const { acceptZoneLoss: _, ...settings } = recovery;
   return digestJson({
     cluster: { ...cluster, hosts, notes: null, before: null },
-    recovery: { ...recovery, because: null, deadlines: null },
+    recovery: { ...settings, because: null, deadlines: null },
   }).slice(0, 8);
 }
 
@@ -43,7 +44,7 @@ function omitLabels({ zone: _, ...host }: Host) {
 
 /** Drops the notes, zones and backup settings, so that editing them does not invalidate a recovery in progress. */
 function omitChangeable({ before: _, ...inventory }: Inventory) {
-  const { because: __, ...recovery } = inventory.recovery;
+  const { because: __, acceptZoneLoss: ___, ...recovery } = inventory.recovery;
   const hosts = inventory.hosts.map(omitLabels);
   return { ...inventory, notes: null, hosts, recovery };
 }

@@ -18,6 +18,7 @@ const sha256 = line.regex(/^[0-9a-f]{64}$/u);
 
 /** What a script does; `templates/scripts/` has a file for each. */
 const role = z.enum([
+  'check',
   'prepare',
   'restore',
   'rewrite',
@@ -39,29 +40,30 @@ const role = z.enum([
   'rehearse',
   'install-timer',
   'undo',
+  'from-backup',
+  'new-swarm',
+  'new-address',
 ]);
 export type Role = ValueOf<typeof role>;
 
-/** One script, which runs on a single host. */
+/** A file of the bundle. */
 const scriptObject = z.strictObject({
-  /** Path in the bundle. Within a directory, paths sort in execution order. */
-  path: line.regex(/^([a-z-]+\/)?[0-9a-z-]+\.sh$/u),
-  /** Position in the execution order, starting at 1. Null for scripts outside the recovery. */
-  order: z.int().min(1).nullable(),
+  path: line.regex(/^([0-9a-z-]+\/)?[0-9a-z-]+\.sh$/u),
   role,
-  /** The host on which the script runs. */
-  host: id,
-  /** The host that the script acts on. It differs from `host` if, for example, the script removes another host. */
-  subject: id,
-  /**
-   * always: part of the expected recovery. if-needed: run only if another script or the runbook says so.
-   * before: before any incident. undo: a rollback.
-   */
-  when: z.enum(['always', 'if-needed', 'before', 'undo']),
-  /** The text that the script prints as its last line, which tells the operator what to run next. */
-  next: line,
+  /** The host whose folder has the script, or null if all hosts share it. */
+  host: id.nullable(),
 });
 export type Script = ValueOf<typeof scriptObject>;
+
+/** One run of a script in the recovery. The recovery host skips the steps that have it as their target. */
+const stepObject = z.strictObject({
+  role,
+  /** The host that the step acts on, or null for the recovery host. */
+  target: id.nullable(),
+  /** always: part of the expected recovery. if-needed: run only if recover.sh or the runbook says so. */
+  when: z.enum(['always', 'if-needed']),
+});
+export type Step = ValueOf<typeof stepObject>;
 
 /** The values every script may use. */
 const clusterObject = z.strictObject({
@@ -86,7 +88,8 @@ const deadlines = settings.deadlines.unwrap().shape;
 
 /** The inventory's recovery settings, with defaults applied. */
 const planRecovery = z.strictObject({
-  host: id,
+  /** Null if any server can be the recovery host. */
+  host: id.nullable(),
   chosen: recoveryChosen,
   /** Why this recovery host was chosen, in words, such as `named in the inventory`. */
   because: line,
@@ -103,6 +106,7 @@ const planRecovery = z.strictObject({
   rejoin: settings.rejoin.unwrap(),
   restart: settings.restart.unwrap(),
   repairRows: settings.repairRows,
+  acceptZoneLoss: settings.acceptZoneLoss,
   owner: settings.owner.unwrap(),
   /** Timeouts, in seconds. */
   deadlines: z.strictObject({
@@ -123,13 +127,13 @@ const planQuorum = quorumObject.omit({ alive: true }).extend({
 });
 
 /** What `plan compile` decides and `plan emit` turns into scripts. */
-export const planObject = z.strictObject({
+const planObject = z.strictObject({
   format: z.literal(planFormat),
   /** The digest of all other fields. It reveals an edit of plan.json, and identifies a directory as a bundle. */
   digest: sha256,
   /** The version of plan that compiled it. */
   compiler: line,
-  /** `<cluster>-<recovery host>`: names data that scripts set aside on hosts. */
+  /** `<cluster>-<recovery host>`, or only the cluster if any server can be the recovery host. */
   name: id,
   /**
    * The digest of the parsed inventory, with defaults filled in and hosts sorted, so reformatting the file does not
@@ -141,8 +145,9 @@ export const planObject = z.strictObject({
   cluster: clusterObject,
   recovery: planRecovery,
   quorum: planQuorum,
-  /** The scripts of the recovery in the order of execution, followed by those without a fixed position. */
   scripts: z.array(scriptObject).min(1),
+  /** In the order of execution. */
+  steps: z.array(stepObject).min(1),
   /** The bundled tools, if any. */
   tools: bundledTools.optional(),
 });

@@ -17,6 +17,10 @@ export const partTitles = {
 export type PartName = keyof typeof partTitles;
 
 export const partOfRole: Readonly<Record<Role, PartName>> = {
+  check: 'quorum',
+  'from-backup': 'quorum',
+  'new-swarm': 'quorum',
+  'new-address': 'quorum',
   prepare: 'quorum',
   restore: 'quorum',
   rewrite: 'quorum',

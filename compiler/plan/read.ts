@@ -1,23 +1,22 @@
 // Reads a plan.json of any release, and rebuilds the plan from its values.
 
-import { assessQuorum, listRecoveryCandidates } from '../cluster/quorum.ts';
 import {
   createDiagnostic,
   createDiagnosticFactory,
   type Diagnostic,
 } from '../diagnostics/diagnostic.ts';
+import { upgradePlan } from '../earlier/plans.ts';
 import { isInventory } from '../inventory/file-type.ts';
-import { parseInventory } from '../inventory/parse.ts';
 import { asRecord, isObject } from '../io/json.ts';
 import { getRelease } from '../package/version.ts';
 import { truncate } from '../text/characters.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { bundledTools } from '../tools/tool.ts';
 import { buildPlan } from './build.ts';
-import { planDigest, toCanonicalJson, withDigest } from './digest.ts';
+import { planDigest, toCanonicalJson } from './digest.ts';
 import { formatNumber, planFormat } from './format.ts';
 import type { Plan } from './ir.ts';
-import { reconstructInventory } from './source.ts';
+import { parseStoredInventory, reconstructInventory } from './source.ts';
 
 /** A plan, or at least one error. */
 export type ReadPlan =
@@ -55,16 +54,14 @@ export function readPlan(text: string, file: string): ReadPlan {
   }
   const tools = bundledTools.optional().safeParse(given.tools);
   if (!tools.success) return rejectPlan('PLAN003', file, 'tools is not a list of tools');
-  const parsed = parseInventory(reconstructInventory(given), file);
+  const parsed = parseStoredInventory(reconstructInventory(given), file);
   if (!parsed.ok) {
     const errors = parsed.diagnostics.filter(({ severity }) => severity === 'error');
     return rejectPlan('PLAN006', file, ...errors.map(({ what, code }) => `${what} (${code})`));
   }
-  const { host } = asRecord(given.recovery);
-  const choice = listRecoveryCandidates(parsed.inventory).find((each) => each.host === host);
-  if (choice === undefined) return rejectPlan('PLAN007', file, describeEdit('recovery.host'));
-  const built = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
-  const plan = tools.data === undefined ? built : withDigest({ ...built, tools: tools.data });
+  const plan = buildPlan(parsed.inventory, tools.data);
+  if (plan.recovery.host !== asRecord(upgradePlan(given).recovery).host)
+    return rejectPlan('PLAN007', file, describeEdit('recovery.host'));
   const isOwn = given.format === planFormat && given.compiler === getRelease();
   return isOwn && plan.digest !== digest
     ? rejectPlan(

@@ -1,7 +1,8 @@
 // Reconstructs the inventory that a plan of any release was compiled from.
 
 import { namedBecause } from '../cluster/quorum.ts';
-import { parseInventory } from '../inventory/parse.ts';
+import { upgradePlan } from '../earlier/plans.ts';
+import { type ParseResult, parseInventory } from '../inventory/parse.ts';
 import { asRecord } from '../io/json.ts';
 import { toCanonicalJson } from './digest.ts';
 import type { Plan } from './ir.ts';
@@ -11,12 +12,11 @@ import type { Plan } from './ir.ts';
  * `recovery`. Settings that an older release lacks get their defaults.
  */
 export function reconstructInventory(plan: unknown): string {
-  const { cluster, recovery } = asRecord(plan);
+  const { cluster, recovery } = upgradePlan(asRecord(plan));
   const { name, notes, orchestrator, systemd, stack, stackFile, dockerSocket, api, before, hosts } =
     asRecord(cluster);
   const { host, chosen, because, revisionBump, toolsDirectory, ...asked } = asRecord(recovery);
-  // A plan of format plan/1 has no `chosen` field, so the choice is inferred from the text of `because`.
-  const named = chosen === undefined ? because === namedBecause : chosen === 'named';
+  const named = chosen === 'named';
   return JSON.stringify({
     cluster: name,
     notes,
@@ -36,12 +36,24 @@ export function reconstructInventory(plan: unknown): string {
   });
 }
 
+/**
+ * Parses the inventory of a stored plan. Unsafe destinations for backups do not keep it from opening, because its
+ * scripts do not use them: see selectBackupTargets.
+ */
+export function parseStoredInventory(
+  text: string,
+  file: string,
+  lost: readonly string[] = [],
+): ParseResult {
+  return parseInventory(text, file, lost, new Set(['INV058', 'INV071'] as const));
+}
+
 /** Whether a plan was compiled from the inventory of this text, perhaps with `--lost`. */
 export function isCompiledFrom(plan: Plan, text: string, file: string): boolean {
   const lost = plan.cluster.hosts.filter(({ state }) => state === 'lost').map(({ id }) => id);
   const [parsed, own] = [
-    parseInventory(text, file, lost),
-    parseInventory(reconstructInventory(plan), file),
+    parseStoredInventory(text, file, lost),
+    parseStoredInventory(reconstructInventory(plan), file),
   ];
   return (
     parsed.ok && own.ok && toCanonicalJson(parsed.inventory) === toCanonicalJson(own.inventory)

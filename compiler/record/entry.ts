@@ -19,6 +19,8 @@ const common = {
 const startEntry = z.strictObject({
   ...common,
   event: z.literal('start'),
+  /** Who started the script with sudo, or root. Only events say it. */
+  user: z.string().optional(),
   sha256: z.string(),
   arguments: z.array(z.string()),
 });
@@ -40,9 +42,15 @@ export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry])
 
 /** A `target` is DATABASE:NODE, or a whole database. */
 export type Finding =
-  | { readonly kind: 'api' }
+  | { readonly kind: 'api' | 'verified' }
   | { readonly kind: 'decisions'; readonly fates: Readonly<Record<string, string>> }
-  | { readonly kind: 'candidate'; readonly instance: string; readonly instanceHost: string }
+  /** Only events name the `node`, and only they prove that its promotion has begun. */
+  | {
+      readonly kind: 'candidate';
+      readonly instance: string;
+      readonly instanceHost: string;
+      readonly node?: string;
+    }
   | { readonly kind: 'promotion'; readonly instance: string; readonly node: string }
   | { readonly kind: 'removal'; readonly database: string; readonly targets: readonly string[] }
   | { readonly kind: 'dropped'; readonly target: string }
@@ -52,8 +60,16 @@ export type Finding =
       readonly status: string;
       readonly work: readonly string[];
     }
+  | { readonly kind: 'repair'; readonly text: string; readonly database?: string }
   | {
-      readonly kind: 'repair' | 'tolerance' | 'failure' | 'loss' | 'fenced';
+      readonly kind:
+        | 'repairing'
+        | 'tolerance'
+        | 'failure'
+        | 'loss'
+        | 'fenced'
+        | 'confirmed'
+        | 'split-brain';
       readonly text: string;
     };
 

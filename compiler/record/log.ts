@@ -1,155 +1,139 @@
-// Extracts the start, the facts and the end of each run from plan-recovery/log, whose lines are `TIME  SCRIPT  MESSAGE`.
+// Extracts the start, the facts and the end of each run from the events in plan-recovery/log. An event's line is
+// `TIME  NAME:  JSON`, where NAME is JOB@HOST or JOB:TARGET@HOST. The other lines are messages for people.
 
-import { actions } from '../plan/names.ts';
+import { tryParseJson } from '../io/json.ts';
+import { parseEarlierLog } from './earlier-log.ts';
 import type { Entry } from './entry.ts';
-import { listFindings, type Message, readMessage } from './facts.ts';
+import { eventSchema, type LogEvent, listFindings } from './events.ts';
 
-const logLine =
-  /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh|recover\.sh) {2}(.*)$/gmu;
+const eventLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+@(\S+)): {2}([^\n]*)/gmu;
 
 /**
  * Matches where a line break is missing. A power cut can leave half a line or NUL bytes at the end of the log, and the
  * next run then appends its first line directly.
  */
-const tornLine = /\0+|(?<=.)(?=\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d{4} {2}\S+\.sh {2})/gu;
+const tornLine = /\0+|(?<=.)(?=\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d{4} {2}\S+(?:\.sh|@\S+) {2})/gu;
 
-interface LoggedRun {
-  readonly script: string;
-  readonly host: string;
+type Logged = LogEvent & {
   readonly time: string;
-  readonly arguments: string;
-  readonly messages: Message[];
-  end?: { readonly time: string; readonly status: number };
-}
+  readonly script: string;
+  readonly machine: string;
+};
+type Start = Extract<Logged, { event: 'start' }>;
+type Identity = Pick<Entry, 'plan' | 'incident' | 'run' | 'host' | 'script' | 'login'>;
 
+/** One log can have the runs of several releases, and of several recoveries. */
 export function parseLog(written: string): readonly Entry[] {
   const text = written.replace(tornLine, '\n');
-  // One log can span several recoveries. A run that does not name its recovery belongs to that of the previous run.
-  let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
-  const { runs, outside } = splitRuns(text);
-  const entries = runs.flatMap((run, index) => {
-    const texts = run.messages.map((message) => message.text);
-    recovery =
-      findRecovery(texts.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
-      recovery;
-    return listEntries(run, { ...recovery, run: `${run.time} ${index}` });
+  const earlier = parseEarlierLog(text);
+  const { runs, outside } = splitRuns(readEvents(text));
+  // A run that does not name its recovery belongs to that of the previous run.
+  const [first] = [...earlier.slice(-1), ...runs.flatMap(([start]) => readRecovery(start) ?? [])];
+  let recovery = { plan: first?.plan ?? '', incident: first?.incident ?? 1 };
+  const entries = runs.flatMap(([start, ...events], index) => {
+    recovery = readRecovery(start) ?? recovery;
+    const { machine: host, script, login, time } = start;
+    return listEntries(start, events, {
+      ...recovery,
+      host,
+      script,
+      login,
+      run: `${time} ${index}`,
+    });
   });
-  const common = {
-    ...recovery,
-    host: runs[0]?.host ?? '',
-    script: 'recover.sh',
-    run: '',
-    login: '',
-  };
-  const decisions = outside.flatMap(({ time, text: message }) =>
-    readMessage(message).map((finding): Entry => ({ ...common, ...finding, event: 'fact', time })),
+  const others = outside.flatMap((event) =>
+    listFacts(event, {
+      ...recovery,
+      host: event.machine,
+      script: event.script,
+      login: '',
+      run: '',
+    }),
   );
-  return [...entries, ...decisions];
+  return [...earlier, ...entries, ...others];
 }
 
-function listEntries(
-  { script, host, time, messages, end, ...run }: LoggedRun,
-  identity: Pick<Entry, 'plan' | 'incident' | 'run'>,
-): readonly Entry[] {
-  const collect = (pattern: RegExp) =>
-    messages.flatMap(({ text }) => pattern.exec(text)?.[1] ?? []);
-  const common = { ...identity, script, host, login: '' };
-  const fencedLists = [run.arguments, ...collect(/^Confirmed: (.*)/u)]
-    .join(' ')
-    .matchAll(/--fenced[ =](\S+)/gu);
-  const fenced = [...new Set([...fencedLists].flatMap(([, hosts = '']) => hosts.split(',')))].join(
-    ' ',
-  );
-  // plan/4 scripts wrote "Left out".
-  const loss = collect(/^(?:Data loss|At risk|Left out): (.*)/u).join('; ');
-  const failure =
-    end === undefined
-      ? collect(/^== (.*)/u).at(-1)
-      : [...new Set(collect(/^ERROR: (.*)/u))].join('; ');
-  const last = messages.at(-1)?.time ?? time;
-  const findings = [
-    { kind: 'fenced', time, text: fenced } as const,
-    { kind: 'failure', time, text: failure ?? '' } as const,
-    // Data loss is normally reported in a run's end entry. An interrupted run has no such entry, so its loss becomes a
-    // separate fact.
-    { kind: 'loss', time: last, text: end === undefined ? loss : '' } as const,
-  ].filter(({ text }) => text !== '');
-  const begun: readonly Entry[] = [
-    { ...common, event: 'start', time, sha256: '', arguments: run.arguments.split(' ') },
-    ...[...findings, ...listFindings(messages)].map(
-      (finding): Entry => ({ ...common, ...finding, event: 'fact' }),
-    ),
-  ];
-  if (end === undefined) return begun;
-  return [
-    ...begun,
-    {
-      ...common,
-      ...end,
-      event: 'end',
-      seconds: (Date.parse(end.time) - Date.parse(time)) / 1000,
-      changes: collect(/^run: (.*)/u).length,
-      step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
-      loss,
-      fenced,
+/** Skips an event that a power cut has torn, or that a later release has added. */
+function readEvents(text: string): readonly Logged[] {
+  return [...text.matchAll(eventLine)].flatMap(
+    ([, day, clock, script = '', machine = '', json = '']) => {
+      const time = `${day}T${clock}`;
+      const { data } = eventSchema.safeParse(tryParseJson(json));
+      return data === undefined || Number.isNaN(Date.parse(time))
+        ? []
+        : { ...data, time, script, machine };
     },
-  ];
+  );
 }
 
 /** Runs are tracked by script, because a backup may still be uploading when another script starts. */
-function splitRuns(text: string) {
-  const runs: LoggedRun[] = [];
-  /** What recover.sh itself has logged, between the runs. */
-  const outside: Message[] = [];
-  const open = new Map<string, LoggedRun>();
-  const lines = [...text.matchAll(logLine)];
-  const hosts = mapHosts([...new Set(lines.map(([, , , script = '']) => script))]);
-  for (const [, day, clock, script = '', message = ''] of lines) {
-    const time = `${day}T${clock}`;
-    if (Number.isNaN(Date.parse(time))) continue;
-    if (script === 'recover.sh') {
-      outside.push({ time, text: message });
-      continue;
-    }
-    const host = hosts.get(script) ?? '';
-    const args = /^All checks passed: (.*)/u.exec(message)?.[1];
-    const run: LoggedRun | undefined =
-      args === undefined ? open.get(script) : { script, host, time, arguments: args, messages: [] };
-    if (run === undefined) continue;
-    if (args !== undefined) {
+function splitRuns(events: readonly Logged[]) {
+  const runs: [Start, ...Logged[]][] = [];
+  /** What recover.sh itself has recorded, between the runs. */
+  const outside: Logged[] = [];
+  const open = new Map<string, Logged[]>();
+  for (const event of events) {
+    if (event.event === 'start') {
+      const run: [Start] = [event];
       runs.push(run);
-      open.set(script, run);
-    }
-    run.messages.push({ time, text: message });
-    const status = /^exit status (\d+)$/u.exec(message)?.[1];
-    if (status !== undefined) {
-      run.end = { time, status: Number(status) };
-      open.delete(script);
-    }
+      open.set(event.script, run);
+    } else (open.get(event.script) ?? outside).push(event);
+    if (event.event === 'end') open.delete(event.script);
   }
   return { runs, outside };
 }
 
-const ownHost = new RegExp(
-  `^(?:.*/)?(?:\\d+-)?(?:${Object.values(actions).join('|')})-on-(.+)\\.sh$`,
-  'u',
-);
-
-/**
- * Maps each script to the host that it ran on. A host ID may itself contain `-on-`, which makes a name such as
- * `remove-A-on-B` ambiguous. The names of scripts that mention only one host resolve the ambiguity.
- */
-function mapHosts(scripts: readonly string[]): ReadonlyMap<string, string> {
-  const known = scripts.flatMap((script) => ownHost.exec(script)?.[1] ?? []);
-  const findHost = (script: string) =>
-    ownHost.exec(script)?.[1] ??
-    known.find((host) => script.endsWith(`-on-${host}.sh`)) ??
-    script.replace(/^.*-on-|\.sh$/gu, '');
-  return new Map(scripts.map((script) => [script, findHost(script)]));
+function readRecovery({ recovery }: Start) {
+  const [, plan, incident] = /^(.+)-(\d+)$/u.exec(recovery) ?? [];
+  return plan === undefined ? null : { plan, incident: Number(incident) };
 }
 
-/** Reads the plan and incident from the first mention of plan-recovery/PLAN-N. */
-function findRecovery(text: string) {
-  const [, plan, incident] = /plan-recovery\/([a-z0-9-]+-[0-9a-f]{12})-(\d+)\b/u.exec(text) ?? [];
-  return plan === undefined ? null : { plan, incident: Number(incident) };
+function listFacts(event: Logged, identity: Identity): readonly Entry[] {
+  return listFindings(event).map((finding) => ({
+    ...identity,
+    ...finding,
+    event: 'fact',
+    time: event.time,
+  }));
+}
+
+function listEntries(
+  start: Start,
+  events: readonly Logged[],
+  identity: Identity,
+): readonly Entry[] {
+  const { time, user } = start;
+  const end = events.find((each) => each.event === 'end');
+  const error = events.find((each) => each.event === 'error')?.text ?? '';
+  const step = events.findLast((each) => each.event === 'step')?.title ?? '';
+  const fenced = [
+    ...new Set(events.flatMap((each) => (each.event === 'fenced' ? each.hosts : []))),
+  ].join(' ');
+  const findings = [
+    { kind: 'fenced', text: fenced } as const,
+    { kind: 'failure', text: end === undefined ? step : error } as const,
+  ].filter(({ text }) => text !== '');
+  const begun: readonly Entry[] = [
+    { ...identity, event: 'start', time, user, sha256: '', arguments: start.arguments.split(' ') },
+    ...findings.map((finding): Entry => ({ ...identity, ...finding, event: 'fact', time })),
+    ...events.flatMap((event) => listFacts(event, identity)),
+  ];
+  if (end === undefined) return begun;
+  const seconds = (Date.parse(end.time) - Date.parse(time)) / 1000;
+  const [number = ''] = /^\d\.\w+/u.exec(step) ?? [];
+  const { status, changes } = end;
+  return [
+    ...begun,
+    {
+      ...identity,
+      event: 'end',
+      time: end.time,
+      status,
+      seconds,
+      changes,
+      step: number,
+      loss: null,
+      fenced: null,
+    },
+  ];
 }

@@ -1,5 +1,7 @@
 // One run of a script, and its result in words.
 
+import { readEarlierName } from '../earlier/names.ts';
+
 /** One run with --apply. The result fields are null if it was interrupted. */
 export interface Run {
   /**
@@ -14,6 +16,10 @@ export interface Run {
   readonly sha256: string | null;
   readonly arguments: readonly string[];
   readonly login: string | null;
+  /** Who started it with sudo, or root. Null in logs of 0.7.0 or earlier. */
+  readonly user: string | null;
+  /** The consequences that the operator was shown and has confirmed. */
+  readonly confirmed: readonly string[];
   readonly ended: string | null;
   readonly status: number | null;
   readonly step: string | null;
@@ -46,7 +52,9 @@ export function describeFailure(status: number | null, detail: string | undefine
   return `interrupted${detail ? ` in the step "${detail}"` : ''}: the log has no end, so it was killed, lost power or is still running`;
 }
 
-/** Returns the name without folder, number and host, such as `prepare` or `remove-host-2`. */
+/** Returns the job and any host that it has acted on, such as `prepare` or `remove:host-2`. */
 export function getAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
-  return script.replace(/^(?:.*\/)?(?:\d+-)?/u, '').replace(`-on-${host}.sh`, '');
+  const earlier = readEarlierName(script, [host]);
+  if (earlier === undefined) return script.replace(/@.*/u, '');
+  return earlier.target === null ? earlier.role : `${earlier.role}:${earlier.target}`;
 }

@@ -8,7 +8,14 @@ import { getAction, type Run } from './run.ts';
 interface Milestone {
   readonly time: string;
   readonly host: string;
-  readonly kind: 'quorum' | 'decision' | 'promotion' | 'drop' | 'repair' | 'rollback';
+  readonly kind:
+    | 'quorum'
+    | 'decision'
+    | 'promotion'
+    | 'drop'
+    | 'repair'
+    | 'rollback'
+    | 'split-brain';
   readonly text: string;
 }
 
@@ -51,7 +58,9 @@ export function summarizeRecoveries(
     const events = [
       ...listDecisions(group, own),
       ...findQuorumReturn(group, own),
+      ...listSplitBrains(own),
       ...listDataChanges(own),
+      ...listUnfinishedChanges(own),
       ...listDrops(group, own),
       ...group
         .filter((run) => isRollback(run) && run.status === 0)
@@ -65,7 +74,7 @@ export function summarizeRecoveries(
 
 const isPhaseOne = (run: Run) => getAction(run) === 'prepare';
 const isRollback = (run: Run) => getAction(run) === 'undo';
-const isRemoval = (run: Run) => getAction(run).startsWith('remove-');
+const isRemoval = (run: Run) => getAction(run).startsWith('remove:');
 const getEnd = ({ host, began, ended }: Run) => ({ host, time: ended ?? began });
 
 function createMilestone(
@@ -113,9 +122,11 @@ const decidingOptions: Readonly<Record<string, string>> = {
   '--reattach': 'reattach',
   '--rebuild': 'rebuild',
   '--approve': 'approve the repair plan',
+  '--accept': 'accept the findings',
   '--source-of-truth': 'take the rows of',
   '--accept-divergence': 'accept differing rows in',
   '--skip-verification': 'skip the verification of',
+  '--open-node': 'open without checks',
   '--restore-database': 'restore the database',
   '--delete-database': 'delete the database',
   '--cancel-task': 'cancel the task of',
@@ -158,7 +169,7 @@ function listFates(runs: readonly Run[], facts: readonly PlacedFact[]): readonly
     const earlier = lines[index - 1]?.fates;
     const isRemoved = (host: string) =>
       runs.some(
-        (run) => getAction(run) === `remove-${host}` && run.began <= line.time && run.status === 0,
+        (run) => getAction(run) === `remove:${host}` && run.began <= line.time && run.status === 0,
       );
     const changes = [
       ...Object.entries(line.fates)
@@ -180,15 +191,55 @@ function listDataChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
       fact.kind === 'candidate' ? [[fact.instance, fact.instanceHost]] : [],
     ),
   );
+  const promotions = facts.filter((fact) => fact.kind === 'promotion');
   return facts.flatMap((fact) => {
     if (fact.kind === 'repair') return createMilestone('repair', fact, fact.text);
     if (fact.kind !== 'promotion') return [];
+    // A run that continues an interrupted promotion records it again.
+    if (promotions.find(({ instance }) => instance === fact.instance) !== fact) return [];
     const where = hosts.has(fact.instance) ? ` on ${hosts.get(fact.instance)}` : '';
     return createMilestone(
       'promotion',
       fact,
       `Promoted ${fact.instance}${where} to primary of ${fact.node}`,
     );
+  });
+}
+
+/** Lists when each host was first seen running the old cluster. */
+function listSplitBrains(facts: readonly PlacedFact[]): readonly Milestone[] {
+  const sightings = facts.flatMap((fact) => (fact.kind === 'split-brain' ? fact : []));
+  return sightings
+    .filter((fact) => sightings.find(({ text }) => text === fact.text) === fact)
+    .map((fact) =>
+      createMilestone(
+        'split-brain',
+        fact,
+        `Split brain: the old cluster was running on ${fact.text}`,
+      ),
+    );
+}
+
+/**
+ * Lists the promotions and repairs that were begun, but whose end no log shows. Patroni promotes an instance, and
+ * Postgres commits a repair, even if the script has died by then.
+ */
+function listUnfinishedChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
+  return facts.flatMap((fact) => {
+    if (fact.kind === 'repairing' && fact.origin?.status !== 0) {
+      const hasEnded = facts.some(
+        (each) =>
+          each.kind === 'repair' && each.origin === fact.origin && each.database === fact.text,
+      );
+      const text = `Possibly changed, by a repair that did not finish: the rows of database ${fact.text}`;
+      return hasEnded ? [] : createMilestone('repair', fact, text);
+    }
+    if (fact.kind !== 'candidate' || fact.node === undefined) return [];
+    const hasEnded = facts.some(
+      (each) => each.kind === 'promotion' && each.instance === fact.instance,
+    );
+    const text = `Possibly promoted, by a run that did not see the result: ${fact.instance} on ${fact.instanceHost} to primary of ${fact.node}`;
+    return hasEnded ? [] : createMilestone('promotion', fact, text);
   });
 }
 
@@ -241,19 +292,27 @@ function findVerdict(runs: readonly Run[], facts: readonly PlacedFact[]): Summar
     const text = 'These logs contain no verification of the cluster.';
     return { isVerified: false, text, databases };
   }
-  const { time, host } = getEnd(last);
+  // A power cut can take the end of a run whose checks have all passed. Its `verified` event then stands for the end.
+  const passedBeforeCut = facts.find(
+    ({ kind, origin }) => kind === 'verified' && origin === last && last.status === null,
+  );
+  const isVerified = last.status === 0 || passedBeforeCut !== undefined;
+  const { time, host } = passedBeforeCut ?? getEnd(last);
   const [tolerance] = facts.flatMap((fact) =>
     fact.kind === 'tolerance' && fact.origin === last ? fact.text : [],
   );
-  const later = last.ended === null ? [] : runs.filter((run) => run !== last && run.began >= time);
+  const later =
+    last.ended === null && !isVerified
+      ? []
+      : runs.filter((run) => run !== last && run.began >= time);
   const failed = later.filter(({ status }) => status !== 0).length;
   const sentences = [
-    last.status === 0
+    isVerified
       ? `The cluster passed its last verification, at ${time} on ${host}.`
       : `The cluster did NOT pass its last verification, at ${time} on ${host} (${last.failure}).`,
     tolerance && `${tolerance}.`,
     later.length > 0 &&
       `${pluralize(later.length, 'run')} followed it${failed > 0 ? `, of which ${failed} did not succeed` : ''}.`,
   ];
-  return { isVerified: last.status === 0, text: sentences.filter(Boolean).join(' '), databases };
+  return { isVerified, text: sentences.filter(Boolean).join(' '), databases };
 }

@@ -3,7 +3,7 @@
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Entry } from './entry.ts';
-import { describeFailure, describeStatus, type Run } from './run.ts';
+import { describeFailure, describeStatus, getAction, type Run } from './run.ts';
 import { type Summary, summarizeRecoveries } from './summary.ts';
 
 export interface Timeline {
@@ -38,6 +38,10 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
   const errors = new Map(
     facts.flatMap((fact) => (fact.kind === 'failure' ? [[keyOf(fact), fact.text]] : [])),
   );
+  const confirmed = Map.groupBy(
+    facts.flatMap((fact) => (fact.kind === 'confirmed' ? fact : [])),
+    keyOf,
+  );
   const started = sorted.flatMap(({ entry, time }) => {
     if (entry.event !== 'start') return [];
     const key = keyOf(entry);
@@ -48,6 +52,8 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
       began: findStartTime(time, end?.time, ended?.seconds),
       ...{ host, plan, incident, script, sha256 },
       ...{ arguments: entry.arguments, login: normalizeLogin(entry.login) },
+      user: entry.user ?? null,
+      confirmed: confirmed.get(key)?.map(({ text }) => text) ?? [],
       ended: end?.time ?? null,
       status: ended?.status ?? null,
       step: ended?.step ?? null,
@@ -60,7 +66,7 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
   const runs = started.map(([, run]) => run);
   const origins = new Map(started);
   const summaries = summarizeRecoveries(
-    runs.filter(({ script }) => !routineScript.test(script)),
+    runs.filter((run) => !isRoutine(run)),
     facts.map((fact) => ({ ...fact, origin: origins.get(keyOf(fact)) })),
   );
   const drops = summaries
@@ -68,8 +74,7 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
     .map(({ time, host, text }) => ({ time, host, login: null, text }));
   const read = (kind: 'loss' | 'fenced') => (entry: Entry) => {
     if (entry.event === 'end') return entry[kind];
-    const isCutOff = !ends.has(keyOf(entry));
-    return isCutOff && entry.event === 'fact' && entry.kind === kind ? entry.text : null;
+    return entry.event === 'fact' && entry.kind === kind ? entry.text : null;
   };
   return {
     format: 'record/1',
@@ -125,7 +130,7 @@ function normalizeLogin(login: string): string | null {
 }
 
 /** Backups and rehearsals share the log, but are not part of an incident. */
-const routineScript = /^(?:before\/)?(?:snapshot|rehearse|install-timer)-on-/u;
+const isRoutine = (run: Run) => ['snapshot', 'rehearse', 'install-timer'].includes(getAction(run));
 
 export function formatTimeline({
   summaries,
@@ -133,7 +138,7 @@ export function formatTimeline({
   losses,
   confirmations,
 }: Timeline): string {
-  const runs = allRuns.filter(({ script }) => !routineScript.test(script));
+  const runs = allRuns.filter((run) => !isRoutine(run));
   const omitted = allRuns.length - runs.length;
   const plans = [...new Set(runs.map(({ plan, incident }) => `${plan}, incident ${incident}`))];
   const first = runs[0]?.began;
@@ -156,12 +161,13 @@ export function formatTimeline({
       ? []
       : [`- Not shown: ${pluralize(omitted, 'run')} of the backup, rehearsal and timer scripts`]),
     '',
-    '| Started | Host | Script | Result | Seconds | Changes | Arguments |',
-    '|---|---|---|---|---|---|---|',
+    '| Started | Host | User | Script | Result | Seconds | Changes | Arguments |',
+    '|---|---|---|---|---|---|---|---|',
     ...runs.map((run) =>
       row([
         run.began,
         run.host,
+        run.user ?? '-',
         run.script,
         formatResult(run),
         number(run.seconds),
@@ -172,6 +178,7 @@ export function formatTimeline({
     ...section('Runs that did not succeed', runs.flatMap(describeFailedRun)),
     ...section('Reported data loss', losses),
     ...section('Hosts the operator confirmed as fenced', confirmations),
+    ...section('Consequences the operator confirmed', runs.flatMap(listConfirmed)),
     ...digests(runs),
   ];
   return `${lines.join('\n')}\n`;
@@ -215,6 +222,10 @@ function describeFailedRun({
   return failure === null
     ? []
     : [{ time: ended ?? began, host, login, text: `${script} ${failure}` }];
+}
+
+function listConfirmed({ began, host, login, confirmed }: Run): readonly Statement[] {
+  return confirmed.map((text) => ({ time: began, host, login, text }));
 }
 
 /** Only record.jsonl includes script digests. */

@@ -1,27 +1,27 @@
 // Opens one side of `plan diff`: a bundle or a plan.json.
 
 import { join } from 'node:path';
-import { manifestName, signatureName } from '../bundle/bundle.ts';
-import { mapScriptHosts, type ScriptHosts } from '../bundle/detect.ts';
+import { manifestName, signatureName } from '../bundle/manifest.ts';
 import { isDirectory } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
+import { listEarlierPlanPaths } from '../earlier/bundles.ts';
+import { upgradePlan } from '../earlier/plans.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import { loadTemplates } from '../emit/templates.ts';
-import { inputName, planLimit, readInputText } from '../io/read.ts';
+import { isObject, tryParseJson } from '../io/json.ts';
+import { bundleInput, inputName, readInputText } from '../io/read.ts';
 import { readPlan } from '../plan/read.ts';
 import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
 /** One side of a comparison. Scripts are read one at a time. */
 export interface DiffInput {
-  /** The parsed plans, keyed by their folder in the bundle. The key is an empty string if there is only one plan. */
-  readonly plans: ReadonlyMap<string, unknown>;
+  /** The plan as it is stored, so that any format can be compared. */
+  readonly plan: unknown;
   /** The text of each script by its path; null if it cannot be read. */
   readonly scripts: ReadonlyMap<string, () => string | null>;
   /** The digest of every other file by its path; null for a plan.json alone. */
   readonly files: ReadonlyMap<string, string> | null;
-  /** Maps each script path to the host it runs on. */
-  readonly hosts: ScriptHosts;
   /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
   /** The files that a per-host archive leaves out. */
@@ -33,17 +33,16 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
     const opened = openBundle(path);
     return opened.ok ? readBundleInput(opened.bundle) : opened;
   }
-  const file = await readInputText(path, planLimit);
+  const file = await readInputText(path, bundleInput);
   if (!file.ok) return file;
   const read = readPlan(file.text, inputName(path));
   if (!read.ok) return read;
   const { plan } = read;
-  const emitScript = createScriptEmitter(plan, loadTemplates());
+  const { emit } = createScriptEmitter(plan, loadTemplates());
   const input = {
-    plans: new Map([['', plan]]),
-    scripts: new Map(plan.scripts.map((script) => [script.path, () => emitScript(script).text])),
+    plan,
+    scripts: new Map(plan.scripts.map((script) => [script.path, () => emit(script).text])),
     files: null,
-    hosts: mapScriptHosts(plan),
     absent: [],
     omitted: new Set<string>(),
   };
@@ -56,19 +55,13 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
  */
 function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
   const { directory, scan, absent } = bundle;
-  const plans = new Map<string, unknown>();
+  const [planPath = 'plan.json'] = listEarlierPlanPaths(scan.texts.keys());
+  const plan = tryParseJson(scan.texts.get(planPath) ?? '');
+  if (!isObject(plan)) return fail(notJson(join(directory, planPath)));
   const scripts = new Map<string, () => string | null>();
   const files = new Map([...scan.rejected.keys()].map((path) => [path, 'not a regular file']));
   for (const path of new Set([...bundle.sums.keys(), ...scan.files.keys()])) {
     if (path === manifestName || path === signatureName) continue;
-    if (/^(?:[^/]+\/)?plan\.json$/u.test(path)) {
-      // Compare the raw JSON, so that any plan format works.
-      try {
-        plans.set(path.slice(0, -'plan.json'.length), JSON.parse(scan.texts.get(path) ?? ''));
-      } catch {
-        return fail(notJson(join(directory, path)));
-      }
-    }
     const file = scan.files.get(path);
     if (readRecoveryScript(bundle, path) !== null) {
       scripts.set(path, () => readRecoveryScript(bundle, path));
@@ -76,9 +69,8 @@ function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
       files.set(path, file.sha256);
     }
   }
-  const hosts = new Map([...plans].flatMap(([folder, plan]) => [...mapScriptHosts(plan, folder)]));
   const omitted = new Set(bundle.omitted.keys());
-  return { ok: true, input: { plans, scripts, files, hosts, absent, omitted } };
+  return { ok: true, input: { plan: upgradePlan(plan), scripts, files, absent, omitted } };
 }
 
 function notJson(file: string): Diagnostic {

@@ -1,21 +1,18 @@
 // Builds the summary at the top of `plan diff`: which inventory settings have changed, and whether any code has
 // changed.
 
-import { emitBundle } from '../bundle/bundle.ts';
 import { quorumSize } from '../cluster/quorum.ts';
 import { assessPlacement, countTolerated } from '../cluster/zones.ts';
-import { abbreviateList } from '../emit/review/summary.ts';
-import { loadTemplates } from '../emit/templates.ts';
 import type { HostText, InventoryText } from '../inventory/schema.ts';
 import { findBackupZone } from '../inventory/zone-risks.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
-import { readPlan } from '../plan/read.ts';
 import { type Consequence, describeSetting, listGaps } from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
-import { toolPath } from '../tools/tool.ts';
 import type { DiffInput } from './diff-input.ts';
 import { isDocument } from './digests.ts';
+import { listGeneratedSums, readOwnPlan } from './generated.ts';
+import { abbreviateList } from './summary.ts';
 
 export interface DiffSummary {
   /** One line for each changed setting, followed by indented lines with its consequences. */
@@ -25,7 +22,7 @@ export interface DiffSummary {
 }
 
 export function summarizeDiff(old: DiffInput, now: DiffInput): DiffSummary {
-  const [before, after] = [old, now].map(({ plans }) => readInventory([...plans.values()][0]));
+  const [before, after] = [old, now].map(({ plan }) => readInventory(plan));
   const tools = listTools(old) === listTools(now) ? [] : ['the bundled tools have changed'];
   return {
     inventory:
@@ -55,7 +52,9 @@ function describeChanges(old: InventoryText, now: InventoryText): readonly strin
     host ? `${key.replace('hosts[].', '')} of ${host}` : key;
   const earlier = new Map(listSettings(old).map((each) => [identify(each), each.value]));
   const settings = listSettings(now).flatMap((setting) => {
-    const [before, after] = [earlier.get(identify(setting)), setting.value].map(formatValue);
+    const [before, after] = [earlier.get(identify(setting)), setting.value].map((value) =>
+      formatValue(value, setting.key),
+    );
     const isOfNewHost = setting.host !== null && !oldIds?.has(setting.host);
     if (isOfNewHost ? setting.isDefault : before === after) return [];
     if (isOfNewHost) return `${identify(setting)}: ${after}`;
@@ -168,18 +167,13 @@ function listTools({ files }: DiffInput): string {
 }
 
 /**
- * Whether every executable file is exactly what this release generates from the bundle's plans. Documents may differ.
+ * Whether every executable file is exactly what this release generates from the bundle's plan. Documents may differ.
  */
-function isAsGenerated({ plans, scripts, files }: DiffInput): boolean {
+function isAsGenerated({ plan, scripts, files }: DiffInput): boolean {
   if (files === null) return true; // a plan.json is shown with this release's scripts
-  const read = [...plans.values()].map((plan) => readPlan(JSON.stringify(plan), 'plan.json'));
-  const valid = read.flatMap((each) => (each.ok ? each.plan : []));
-  const [first] = valid;
-  if (first === undefined || valid.length < read.length) return false;
-  if (valid.some(({ inventory }) => inventory !== first.inventory)) return false;
-  const expected = new Map((first.tools ?? []).map((tool) => [toolPath(tool), tool.sha256]));
-  for (const { path, text } of emitBundle(valid, null, loadTemplates()))
-    expected.set(path, sha256(text));
+  const own = readOwnPlan(plan);
+  if (own === null) return false;
+  const expected = listGeneratedSums(own);
   return (
     [...files].every(([path, sum]) => isDocument(path) || expected.get(path) === sum) &&
     [...scripts].every(([path, readText]) => expected.get(path) === sha256(readText() ?? ''))

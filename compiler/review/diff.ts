@@ -1,23 +1,24 @@
 // Compares two bundles, attributing each change in a script to the plan value that caused it.
 
+import { readEarlierName } from '../earlier/names.ts';
+import { isPlan3Script, listPlan3Steps } from '../earlier/plan3.ts';
+import { earlierPreflightNames } from '../earlier/scripts.ts';
 import { removeChangeList } from '../emit/changes/list.ts';
 import {
   extractFunctions,
-  getGeneratedSection,
-  maskPlanFamily,
+  runtimeName,
   type ScriptParts,
   splitScript,
   summarizeScript,
 } from '../emit/parts.ts';
-import { runtimeName } from '../emit/review/reading-list.ts';
 import { quotedValue } from '../emit/templates.ts';
 import { sha256 } from '../io/sha256.ts';
+import { getScriptHost, getScriptPath } from '../plan/jobs.ts';
 import { compareText } from '../text/characters.ts';
-import { findCommandName, preflightNames } from './commands.ts';
+import { findCommandName } from './commands.ts';
 import { diffChangeLists } from './diff-changes.ts';
 import type { DiffInput } from './diff-input.ts';
 import { findNewChanges, type NewChange } from './new-changes.ts';
-import { isPlan3Script, listPlan3Steps } from './plan3.ts';
 import { changedValues, hostPresence, type ValueChange } from './values.ts';
 
 /** A plan value that has changed, and the places in the scripts where it appears. */
@@ -56,7 +57,7 @@ export interface Difference {
   readonly unlisted: readonly string[];
   readonly values: readonly ValueDifference[];
   readonly scripts: readonly Change[];
-  /** Scripts of the same role and host whose path differs. */
+  /** Scripts of an earlier release, and those that have taken their place. */
   readonly renamed: readonly Change[];
   readonly steps: readonly Change[];
   readonly guards: readonly Change[];
@@ -70,14 +71,7 @@ export interface Difference {
 }
 
 type Part =
-  | 'changes'
-  | 'scripts'
-  | 'steps'
-  | 'guards'
-  | 'scriptValues'
-  | 'commands'
-  | 'functions'
-  | 'lines';
+  'changes' | 'scripts' | 'steps' | 'guards' | 'scriptValues' | 'commands' | 'functions' | 'lines';
 
 /** Something in one script that differs. */
 interface ScriptEdit {
@@ -89,21 +83,21 @@ interface ScriptEdit {
 
 /** Compares two sides. */
 export function diffBundles(old: DiffInput, now: DiffInput): Difference {
-  const values = planChanges(old, now).map((change) => {
+  const values = changedValues(old.plan, now.plan).map((change) => {
     const places = { scripts: new Set<string>(), values: new Set<string>() };
     return { change, ...places, commands: new Set<string>(), also: new Set<string>() };
   });
   const found = new Map<string, ScriptEdit & { readonly scripts: string[] }>();
   const absent = new Set([...old.absent, ...now.absent]);
-  const textOf = ({ scripts, hosts }: DiffInput, path: string) =>
-    absent.has(hosts.get(path) ?? '') ? null : (scripts.get(path)?.() ?? null);
+  const textOf = ({ scripts }: DiffInput, path: string) =>
+    absent.has(getScriptHost(path) ?? readEarlierName(path)?.host ?? '')
+      ? null
+      : (scripts.get(path)?.() ?? null);
   const pairs = pairScripts(old, now);
   const renamed = pairs.filter(({ oldPath, path }) => oldPath !== path);
-  const renumber = createRenumberer(renamed);
   const unlisted: string[] = [];
   for (const { oldPath, path } of pairs) {
-    const before = textOf(old, oldPath);
-    const edits = diffScript(path, before && renumber(before, path), textOf(now, path));
+    const edits = diffScript(path, textOf(old, oldPath), textOf(now, path));
     if (!edits.hasLists) unlisted.push(path);
     for (const edit of edits.all) {
       const owners =
@@ -181,64 +175,30 @@ interface ScriptPair {
 }
 
 /**
- * Matches the number and the `if-needed/` folder in a script's path. Both can change when another host is added, so
- * they are ignored when old and new scripts are paired.
- */
-const scriptPosition = /(?<=^|\/)(?:if-needed\/)?\d+-(?=[^/]+$)/u;
-
-/**
- * Pairs each new script with the old script of the same role and hosts. A script without a partner gets its own path
- * for both.
+ * Pairs each new script with the old one of the same path, or else with the first script of an earlier release that had its job.
+ * A script without a partner gets its own path for both.
  */
 function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
-  const getIdentity = (path: string) => path.replace(scriptPosition, '');
-  const moved = [...old.scripts.keys()].filter((path) => !now.scripts.has(path));
-  const movedByIdentity = new Map(moved.map((path) => [getIdentity(path), path]));
-  const pairs = [...now.scripts.keys()].map((path) => {
-    if (old.scripts.has(path)) return { oldPath: path, path };
-    const oldPath = movedByIdentity.get(getIdentity(path)) ?? path;
-    movedByIdentity.delete(getIdentity(path));
-    return { oldPath, path };
-  });
+  const predecessors = new Map<string, string>();
+  for (const path of old.scripts.keys()) {
+    const earlier = readEarlierName(path);
+    const successor = earlier && getScriptPath(earlier.role, earlier.host);
+    if (successor !== undefined && !predecessors.has(successor)) predecessors.set(successor, path);
+  }
+  const pairs = [...now.scripts.keys()].map((path) => ({
+    oldPath: predecessors.get(path) ?? path,
+    path,
+  }));
   const paired = new Set(pairs.map(({ oldPath }) => oldPath));
-  const removed = moved
+  const removed = [...old.scripts.keys()]
     .filter((path) => !paired.has(path))
     .map((path) => ({ oldPath: path, path }));
   return [...pairs, ...removed].sort((a, b) => compareText(a.path, b.path));
 }
 
-/**
- * Returns a function that replaces the paths of renumbered scripts in an old script's text, so that a renumbering is
- * not reported as an edit.
- */
-function createRenumberer(renamed: readonly ScriptPair[]) {
-  const newPaths = new Map(renamed.map(({ oldPath, path }) => [oldPath, path]));
-  return (script: string, ownPath: string) => {
-    const [folder = ''] = /^(?!(?:if-needed|before|undo)\/[^/]+$)[^/]+\//u.exec(ownPath) ?? [];
-    const generated = getGeneratedSection(script);
-    const renumbered = generated.replace(
-      /(?:if-needed\/)?\b\d+-[a-z0-9-]+\.sh/gu,
-      (path) => newPaths.get(folder + path)?.slice(folder.length) ?? path,
-    );
-    return renumbered + script.slice(generated.length);
-  };
-}
-
 function change(given: Omit<Change, 'what'>): Change {
   const what = given.before === null ? 'added' : given.after === null ? 'removed' : 'changed';
   return { what, ...given };
-}
-
-function planChanges(old: DiffInput, now: DiffInput): readonly ValueChange[] {
-  const there = (plan: unknown) => (plan === undefined ? null : 'there');
-  const changes = union(old.plans, now.plans).flatMap((folder) => {
-    const [before, after] = [old.plans.get(folder), now.plans.get(folder)];
-    return before === undefined || after === undefined
-      ? [{ name: `plan ${folder}plan.json`, before: there(before), after: there(after) }]
-      : changedValues(before, after);
-  });
-  // A pre-incident bundle has one plan for each server, and they all have the same changes, so duplicates are dropped.
-  return [...new Map(changes.map((each) => [JSON.stringify(each), each])).values()];
 }
 
 function fileChanges(old: DiffInput, now: DiffInput): readonly Change[] {
@@ -291,7 +251,7 @@ const words = new Map<string, RegExp>();
 function valuePattern(value: string): RegExp {
   const known = words.get(value);
   if (known !== undefined) return known;
-  const literal = value.replace(/[\\^$.*+?()[\]{}|]/gu, '\\$&');
+  const literal = RegExp.escape(value);
   const pattern = new RegExp(`(?<![A-Za-z0-9]|[0-9]\\.)${literal}(?![A-Za-z0-9]|\\.[0-9])`, 'u');
   words.set(value, pattern);
   return pattern;
@@ -358,7 +318,9 @@ type LinesByPart = Record<Exclude<Part, 'changes' | 'scripts' | 'functions'>, Na
 /** Groups the logical lines of a main section, naming each after its constant or command. */
 function classifyLines(main: string): LinesByPart {
   const lines: LinesByPart = { lines: [], scriptValues: [], guards: [], steps: [], commands: [] };
-  const joined = removeChangeList(maskPlanFamily(main))
+  const joined = removeChangeList(main)
+    // This digest changes with almost any edit of the inventory, so it would make every script look changed.
+    .replace(/^readonly PLAN_FAMILY='[0-9a-f]{8}'$/mu, '')
     .replace(/ \\\n\s*(?:# +)?/gu, ' ')
     .replace(/=\(\n[\s\S]*?\n\)/gu, (list) => list.replace(/\s+/gu, ' '));
   const plan3Steps = isPlan3Script(main) ? listPlan3Steps(joined) : [];
@@ -381,7 +343,7 @@ function classifyLines(main: string): LinesByPart {
 }
 
 function getPart(scope: string, line: string): keyof LinesByPart {
-  if (preflightNames.includes(scope)) return 'guards';
+  if (['preflight', ...earlierPreflightNames].includes(scope)) return 'guards';
   return /^(?:step|begin) /u.test(line) ? 'steps' : 'commands';
 }
 

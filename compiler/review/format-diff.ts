@@ -1,10 +1,10 @@
 // Formats the result of `plan diff` as text.
 
 import { describeAbsentHosts } from '../cluster/hosts.ts';
-import { abbreviateList } from '../emit/review/summary.ts';
 import type { Change, Difference, ValueDifference } from './diff.ts';
 import { formatScriptList } from './format-review.ts';
 import type { NewChange } from './new-changes.ts';
+import { abbreviateList } from './summary.ts';
 
 export function formatDiff(difference: Difference): string {
   const without = describeAbsentHosts(difference.absent);
@@ -29,7 +29,7 @@ export function formatDiff(difference: Difference): string {
       'Scripts',
       scripts.map(({ what, name, ...texts }) => `${name} ${what} (${texts.after ?? texts.before})`),
     ],
-    ['Renumbered scripts', formatRenamed(difference.renamed)],
+    ['Renamed scripts', formatRenamed(difference.renamed)],
     ['Steps', inScripts('step ', difference.steps)],
     ['Preflight checks', inScripts('check ', difference.guards)],
     ['Values in scripts', inScripts('', difference.scriptValues)],

@@ -1,26 +1,16 @@
 // Formats the result of `plan review` as text.
 
 import { describeAbsentHosts } from '../cluster/hosts.ts';
-import { runtimeName } from '../emit/review/reading-list.ts';
-import { abbreviateList, groupByCondition, type ScriptChanges } from '../emit/review/summary.ts';
+import { runtimeName } from '../emit/parts.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { type NamedDigest, scriptsSubject } from './digests.ts';
 import type { ReviewResult } from './review.ts';
+import { abbreviateList, groupByCondition, type ScriptChanges } from './summary.ts';
 
 /** Limits the output to one subject, or to the usual recovery. An empty selection means everything. */
 export interface Selection {
   readonly subject?: string;
   readonly usual?: true;
-}
-
-/** Maps the name of a subject in earlier releases to the subjects into which it has been split. */
-const formerSubjects = new Map([
-  ['replacement', ['hosts', 'database updates', 'removal', 'addition', 'restoration']],
-]);
-
-/** The subjects that a name stands for. */
-export function expandSubject(name: string): readonly string[] {
-  return [name, ...(formerSubjects.get(name) ?? [])];
 }
 
 /** Formats the file that `--known` reads. */
@@ -31,19 +21,13 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
-  // With client hosts, `comparable` depends on this release's templates, so a later release could not compute it. The
-  // exact digest is printed too, for that release to use.
-  const hasClients = digests.some(({ values }) => values !== undefined);
+  // A later release cannot tell that a script is as this one generates it, so it needs the exact digest too.
   return digests
     .filter(
-      (item) =>
-        (subject === undefined || expandSubject(subject).includes(item.subject)) &&
-        (!usual || isUsual(item)),
+      (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
     )
     .flatMap(({ comparable, sha256, name }) =>
-      [...new Set(hasClients ? [comparable, sha256] : [comparable])].map(
-        (digest) => `${digest}  ${name}\n`,
-      ),
+      [...new Set([comparable, sha256])].map((digest) => `${digest}  ${name}\n`),
     )
     .join('');
 }
@@ -111,7 +95,7 @@ function formatChanges(
       'PROMOTION, WHICH THE USUAL RECOVERY STARTS IF A NODE HAS REPLICAS (ALL OF ITS PATHS)',
       promotion,
     ),
-    ...section('RARER PATHS OF THE NUMBERED SCRIPTS', isUsualOnly ? [] : rare),
+    ...section('RARER PATHS OF THE USUAL SCRIPTS', isUsualOnly ? [] : rare),
     ...section('SCRIPTS THAT THE USUAL RECOVERY DOES NOT RUN', isUsualOnly ? [] : remaining),
   ];
 }
@@ -142,8 +126,8 @@ function formatSubjects(result: ReviewResult, isUsualOnly = false): readonly str
       ? subjects.reduce((rest, subject) => rest - subject.lines, lines)
       : (subjects.find((subject) => subject.name === name)?.lines ?? 0);
   return [
-    'To review the code, read it by subject in REVIEW.html. Each function is counted once.',
-    'The usual recovery is triage.sh, recover.sh, the numbered scripts and promotion, without their rare paths.',
+    'To review the code, read it by subject in AUDIT.html. Each function is counted once.',
+    'The usual recovery is triage.sh, recover.sh, the scripts that the runbook lists and promotion, without their rare paths.',
     formatRow('Lines', ['usual recovery', 'remaining code'].slice(0, parts.length)),
     ...listSubjects(result)
       .filter((name) => parts.some((part) => countLines(name, part) > 0))
@@ -178,7 +162,7 @@ function formatNewItems(
   knownFile: string | null,
 ) {
   if (fresh.length === 0) return [`Nothing is new: all executable code is listed in ${knownFile}.`];
-  // The scripts of client hosts share a digest, and so do identical copies of a file.
+  // All hosts' copies of a script share a digest.
   const groups = new Map<string, readonly [NamedDigest, number]>();
   for (const item of fresh) {
     const [first, copies] = groups.get(item.comparable) ?? [item, -1];
@@ -199,12 +183,8 @@ function formatNewItems(
   ];
 }
 
-function describeItem({ name, lines, scripts, values }: NamedDigest): string {
-  if (values !== undefined) {
-    const settings = Object.entries(values).filter(([, value]) => value !== null);
-    const described = settings.map(([key, value]) => `\n    ${key}: ${JSON.stringify(value)}`);
-    return `values of ${name}${described.join('')}`;
-  }
+function describeItem({ name, lines, scripts, value }: NamedDigest): string {
+  if (value !== undefined) return `${name}: ${value}`;
   if (lines === 0) return name;
   const label =
     name === `function ${runtimeName}` ? 'runtime' : name.replace(/^page /u, 'main section of ');

@@ -1,7 +1,7 @@
 // Opens a bundle directory for `plan review` and `plan diff`.
 
 import { join } from 'node:path';
-import { manifestName } from '../bundle/bundle.ts';
+import { manifestName } from '../bundle/manifest.ts';
 import { isFile } from '../bundle/tree.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';

@@ -1,26 +1,11 @@
 // Verifies a bundle, lists its changes and the code to review, and finds what is new since an earlier review.
 
-import { compareIds } from '../cluster/hosts.ts';
 import { type Report, reportCannotRun } from '../diagnostics/result.ts';
+import { mapEarlierScripts, selectEarlierExamples } from '../earlier/bundles.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
-import {
-  createReadingList,
-  planReading,
-  type ScriptKind,
-  type SharedCode,
-} from '../emit/review/reading-list.ts';
-import { countLines } from '../emit/review/sections.ts';
-import {
-  arrangeBySubject,
-  type CodePart,
-  type CodeParts,
-  listFunctions,
-} from '../emit/review/subjects.ts';
-import { type ChangeSummary, selectExamples, summarizeChanges } from '../emit/review/summary.ts';
 import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
-import { analyzeScript } from './commands.ts';
 import {
   listDigests,
   type NamedDigest,
@@ -29,38 +14,29 @@ import {
   selectUnreviewed,
 } from './digests.ts';
 import { describeFindings, type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
-import { isPlan3Script, listPlan3Steps } from './plan3.ts';
-import { compileStandIns } from './stand-ins.ts';
+import { createReadingList, planReading } from './reading-list.ts';
+import { arrangeBySubject, type CodePart, type CodeParts, listFunctions } from './subjects.ts';
+import { type ChangeSummary, selectExamples, summarizeChanges } from './summary.ts';
 
-/** The --json result. In its released field names, "page" is the main section and "engine" the runtime. */
+/** The --json result. */
 export interface ReviewResult {
   readonly directory: string;
   /** The sha256 of SHA256SUMS. */
   readonly manifest: string;
-  readonly scripts: number;
   /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
-  /** The changes of the first plan. Empty for early releases, whose scripts do not list their changes. */
+  /** Empty for early releases, whose scripts do not list their changes. */
   readonly changes: ChangeSummary;
-  readonly pageLines: number;
-  /** The digests of the runtimes: one, unless a script was changed. */
-  readonly engines: readonly string[];
-  readonly functionsVariants: number;
-  readonly kinds: readonly Omit<ReturnType<typeof describeKind>, 'mutating'>[];
   /** All scripts, including utilities such as triage.sh. Those of the usual recovery come first. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
   /**
    * The code of the usual recovery and the remaining code, each by subject. Scripts of early releases have no subjects.
    */
   readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof describePart>>>;
-  readonly engine: readonly ReviewedPiece[];
-  readonly functions: readonly ReviewedPiece[];
   readonly digests: readonly NamedDigest[];
   /** The items that `--known` does not cover, or null without that option. */
   readonly fresh: readonly NamedDigest[] | null;
 }
-
-type ReviewedPiece = ReturnType<typeof describeSharedCode>;
 
 /**
  * `known` is the path of a file with the digests that have been reviewed. The exit status is 1 if the bundle has any
@@ -76,21 +52,17 @@ export async function reviewBundle(
   if (reviewed?.ok === false) return reportCannotRun(reviewed.diagnostics);
 
   const { bundle } = opened;
-  const plans = readPlans(bundle);
-  const { all, kinds, pieces, library } = readScripts(bundle);
-  const changes = summarizeBundleChanges(bundle, plans);
-  const { usual, other } = arrangeBySubject(all, changes);
-  const unheaded = pieces.filter(({ subject }) => subject === '');
-  const standIns = compileStandIns(bundle, plans);
-  const digests = listDigests(bundle, [...library, ...unheaded], standIns);
-  const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests, standIns);
+  const plan = readCurrentPlan(bundle);
+  const { kinds, sharedCode } = readScripts(bundle, plan);
+  const examples =
+    plan === null
+      ? selectEarlierExamples(bundle.plans, bundle.present, bundle.omitted)
+      : selectExamples(plan, (host) => !bundle.absent.includes(host));
+  const changes = summarizeChanges(examples, (path) => readRecoveryScript(bundle, path));
+  const { usual, other } = arrangeBySubject(kinds, changes);
+  const digests = listDigests(bundle, sharedCode);
+  const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests);
   const diagnostics = describeFindings(bundle);
-
-  const described = kinds.map(describeKind);
-  const mainSections = digests.filter(({ name }) => name.startsWith('page '));
-  const runtimes = pieces.filter(({ isRuntime }) => isRuntime);
-  const describePieces = (some: readonly SharedCode[]) =>
-    some.map((each) => describeSharedCode(each, described));
   return {
     exit: diagnostics.length > 0 || (fresh !== null && fresh.length > 0) ? 1 : 0,
     diagnostics,
@@ -98,80 +70,40 @@ export async function reviewBundle(
       directory,
       manifest: bundle.manifest,
       absent: bundle.absent,
-      scripts: mainSections.length,
       changes,
-      pageLines: mainSections.reduce((sum, { lines }) => sum + lines, 0),
-      engines: runtimes.map(({ digest }) => digest),
-      functionsVariants: new Set(kinds.map(({ paths: [path = ''] }) => functionsAt(path, pieces)))
-        .size,
-      kinds: described.map(({ mutating, ...kind }) => kind),
       readingList: planReading([...usual.kinds, ...other.kinds]),
       parts: { usual: describePart(usual), other: describePart(other) },
-      engine: describePieces(runtimes),
-      functions: describePieces(pieces.filter(({ isRuntime }) => !isRuntime)),
       digests,
       fresh,
     },
   };
 }
 
-/** The text of each plan.json by its folder, in the order in which the compiler emits them. */
-function listPlanTexts({ scan }: OpenBundle) {
-  return [...scan.texts]
-    .filter(([path]) => path.endsWith('plan.json'))
-    .map(([path, text]) => [path.slice(0, -'plan.json'.length), text] as const)
-    .sort(([a], [b]) => compareIds(a.slice(0, -1), b.slice(0, -1)));
+function readCurrentPlan({ isEarlier, scan }: OpenBundle): Plan | null {
+  const read = isEarlier ? null : readPlan(scan.texts.get('plan.json') ?? '', 'plan.json');
+  return read?.ok ? read.plan : null;
 }
 
-function readPlans(bundle: OpenBundle): ReadonlyMap<string, Plan> {
-  return new Map(
-    listPlanTexts(bundle).flatMap(([folder, text]) => {
-      const read = readPlan(text, `${folder}plan.json`);
-      return read.ok ? [[folder, read.plan] as const] : [];
-    }),
-  );
-}
+const utilities = [
+  ...['recover.sh', 'set-up.sh', 'save-images.sh', 'serve-images.sh'],
+  ...['triage.sh', 'before/watch.sh', 'review.sh'],
+];
 
-/**
- * Summarizes the first plan whose recovery host's scripts are present. A per-host archive lacks those of other hosts.
- */
-function summarizeBundleChanges(bundle: OpenBundle, plans: ReadonlyMap<string, Plan>) {
-  const candidates = [...plans];
-  const [folder = '', plan] =
-    candidates.find(([, { recovery }]) => bundle.present.includes(recovery.host)) ??
-    candidates[0] ??
-    [];
-  const isHere = ({ path }: { readonly path: string }) => !bundle.omitted.has(folder + path);
-  const examples =
-    plan && selectExamples({ ...plan, scripts: plan.scripts.filter(isHere) }, folder);
-  return summarizeChanges(examples ?? [], (path) => readRecoveryScript(bundle, path));
-}
-
-/** `all` and `library` include the utilities, while `kinds` and `pieces` are those of the recovery scripts. */
-function readScripts(bundle: OpenBundle) {
-  const [everything, recovery] = [createReadingList(), createReadingList()];
-  for (const path of orderAsEmitted(bundle)) {
-    const text = readExecutable(bundle, path);
-    if (text) everything.add(path, text);
+/** Reads the scripts in the order in which the compiler has emitted them, so that lines are counted as in the audit. */
+function readScripts(bundle: OpenBundle, plan: Plan | null) {
+  const planned = plan?.scripts.map(({ path }) => path) ?? mapEarlierScripts(bundle.plans).keys();
+  const reading = createReadingList();
+  const ofJobs = new Set<string>();
+  for (const path of new Set([...planned, ...utilities, ...bundle.sums.keys()])) {
+    const text = bundle.sums.has(path) && readExecutable(bundle, path);
+    if (text) reading.add(path, text);
+    if (text && isRecoveryScript(text)) ofJobs.add(path);
   }
-  for (const path of bundle.sums.keys()) {
-    const text = readExecutable(bundle, path);
-    if (text && isRecoveryScript(text)) recovery.add(path, text);
-  }
-  const library = everything.shared().filter(({ subject }) => subject !== '');
-  return { all: everything.kinds(), kinds: recovery.kinds(), pieces: recovery.shared(), library };
-}
-
-/** Each plan's scripts, then its utilities. */
-function orderAsEmitted(bundle: OpenBundle): readonly string[] {
-  const utilities = ['recover.sh', 'set-up.sh', 'triage.sh', 'before/watch.sh', 'review.sh'];
-  const ordered = listPlanTexts(bundle).flatMap(([folder]) => [
-    ...[...bundle.scripts.keys()].filter((path) => path.startsWith(folder)),
-    ...utilities.map((name) => folder + name),
-  ]);
-  return [...new Set([...ordered, ...utilities, ...bundle.sums.keys()])].filter((path) =>
-    bundle.sums.has(path),
-  );
+  // A utility's own functions are part of its digest.
+  const sharedCode = reading
+    .shared()
+    .filter(({ subject, scripts }) => subject !== '' || scripts.some((path) => ofJobs.has(path)));
+  return { kinds: reading.kinds(), sharedCode };
 }
 
 function describePart(part: CodePart) {
@@ -187,34 +119,5 @@ function describePart(part: CodePart) {
       lines,
       fingerprint,
     })),
-  };
-}
-
-function functionsAt(path: string, pieces: readonly SharedCode[]): string {
-  return pieces.flatMap((each) => (each.scripts.includes(path) ? each.digest : [])).join();
-}
-
-function describeKind({ paths, title, text, main }: ScriptKind) {
-  const analysis = analyzeScript(text);
-  const commands = isPlan3Script(text)
-    ? listPlan3Steps(main).flatMap(({ lines }) => lines)
-    : analysis.commands;
-  return { paths, title, lines: countLines(main), ...analysis, commands };
-}
-
-function describeSharedCode(
-  { name, lines, digest, isRuntime, scripts }: SharedCode,
-  kinds: readonly ReturnType<typeof describeKind>[],
-) {
-  const carriers = new Set(scripts);
-  return {
-    name,
-    kind: isRuntime ? 'settings' : 'function',
-    acts: kinds.some(({ mutating }) => mutating.has(name)),
-    lines,
-    digest,
-    scripts: scripts.length,
-    // Indexes into the list of kinds.
-    kinds: kinds.flatMap(({ paths }, at) => (paths.some((path) => carriers.has(path)) ? [at] : [])),
   };
 }

@@ -3,6 +3,7 @@
 import { findOwnHost, getRemote } from '../inventory/off-host.ts';
 import { type InventoryText, recoveryObject } from '../inventory/schema.ts';
 import { findBackupZone, formatZoneRisk, listZoneRisks } from '../inventory/zone-risks.ts';
+import { selectBackupTargets } from '../plan/backup-targets.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Setting } from './list.ts';
 
@@ -102,6 +103,9 @@ export const consequences: Readonly<Record<string, Describe>> = {
   'recovery.repairRows': always(
     note('Rows that a node has missed are reported, and you correct them yourself.'),
   ),
+  'recovery.acceptZoneLoss': always(
+    note('The loss of one of these zones may lose quorum, and plan does not warn of that.'),
+  ),
   'recovery.owner': always(
     note('The restored data gets this owner. The Control Plane must be able to write it.'),
   ),
@@ -126,6 +130,9 @@ export const consequences: Readonly<Record<string, Describe>> = {
   'before.proxy': always(note('rclone reaches its remote through it.')),
   'before.recipients': always(
     note('Off-host copies are encrypted. Without one of the private keys, they are useless.'),
+  ),
+  'before.allowUnencrypted': always(
+    note('Off-host copies are sent even if before.recipients is empty.'),
   ),
   'before.files': always(note('Every backup also holds these files.')),
 };
@@ -154,6 +161,8 @@ function describeTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): 
     );
   if (host !== null)
     return warning(`${host} is part of this cluster, so the copies can be lost with it.`);
+  if (selectBackupTargets(inventory.before)[program] === null)
+    return warning('No backup is copied there.');
   return note('Each backup is copied there.');
 }
 
@@ -162,6 +171,7 @@ export function listGaps(inventory: InventoryText): readonly Consequence[] {
   const { hosts, recovery, before } = inventory;
   const isIncident = hosts.some(({ state }) => state !== null);
   const programs = (['rsync', 'rclone'] as const).filter((name) => before[name] !== null);
+  const { rsync, rclone, withheld } = selectBackupTargets(before);
   const backupZone = findBackupZone(inventory);
   const gaps = [
     ...listZoneRisks(inventory).map((risk) => warning(formatZoneRisk(risk))),
@@ -173,7 +183,8 @@ export function listGaps(inventory: InventoryText): readonly Consequence[] {
       warning(
         `No backup ${programs.length === 0 ? 'leaves' : 'is sure to leave'} the cluster, so losing every server loses the Control Plane for good. Point before.rsync or before.rclone at a remote place.`,
       ),
-    programs.length > 0 &&
+    withheld !== null && warning(`The ${withheld.what}. To send them, ${withheld.remedy}.`),
+    (rsync ?? rclone) !== null &&
       before.recipients.length === 0 &&
       warning(
         "The copies are not encrypted, and hold the cluster's CA key and database passwords. Set before.recipients.",

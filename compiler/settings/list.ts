@@ -10,6 +10,7 @@ import {
 } from '../inventory/schema.ts';
 import { asRecord } from '../io/json.ts';
 import { reconstructInventory } from '../plan/source.ts';
+import { maskTargetPassword } from '../text/passwords.ts';
 
 export interface Setting {
   /** As in the inventory's reference, such as `before.keep` or `hosts[].ports.api`. */
@@ -21,14 +22,14 @@ export interface Setting {
   readonly isDefault: boolean;
 }
 
-type Omitted = typeof omittedDefaults;
+type Omitted = typeof omittedDefaults.recovery;
 
 /** Returns a setting that a plan leaves out unless the inventory sets it, or else the default of that setting. */
 export function getSetting<Key extends keyof Omitted>(
   recovery: { readonly [Each in Key]?: Omitted[Each] | undefined },
   key: Key,
 ): Omitted[Key] {
-  return recovery[key] ?? omittedDefaults[key];
+  return recovery[key] ?? omittedDefaults.recovery[key];
 }
 
 /** Reconstructs the inventory from a plan of any release. Returns null if the result is not a valid inventory. */
@@ -61,7 +62,8 @@ function buildDefaults({ cluster, orchestrator, swarm, systemd, hosts }: Invento
     orchestrator === 'swarm' ? serviceName(swarm.stack, host) : systemd.unit;
   return {
     ...defaults,
-    recovery: { ...defaults.recovery, ...omittedDefaults },
+    recovery: { ...defaults.recovery, ...omittedDefaults.recovery },
+    before: { ...defaults.before, ...omittedDefaults.before },
     hosts: defaults.hosts.map((host) => ({ ...host, service: getService(host) })),
   };
 }
@@ -90,8 +92,11 @@ function compare(
 }
 
 /** Spells a value as an inventory does. */
-export function formatValue(value: unknown): string {
-  return value === null || value === undefined
-    ? 'unset'
-    : JSON.stringify(value === 'gone' ? 'retired' : value);
+export function formatValue(value: unknown, key = ''): string {
+  if (value === null || value === undefined) return 'unset';
+  if (value === 'gone') return '"retired"';
+  // The destination of backups in a stored plan can contain a password.
+  return JSON.stringify(
+    typeof value === 'string' ? maskTargetPassword(value, key.replace('before.', '')) : value,
+  );
 }

@@ -36,10 +36,10 @@ const maxEntries = 10_000;
 const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
-export function inspectTools(directory: string): Inspected {
+export async function inspectTools(directory: string): Promise<Inspected> {
   const listed = findCandidates(directory);
   if (!listed.ok) return listed;
-  const results = listed.candidates.map(({ path, name }) => inspect(path, name));
+  const results = await Promise.all(listed.candidates.map(({ path, name }) => inspect(path, name)));
   const found = results.flatMap((each) => (each.ok ? [each.tool] : []));
   const diagnostics = [
     ...results.flatMap((each) => each.diagnostics),
@@ -73,7 +73,7 @@ export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   }
 }
 
-/** Finds and verifies a plan's tools next to plan.json, or one level up in a pre-incident bundle. */
+/** Finds and verifies a plan's tools next to plan.json, or one level up, where earlier releases could have them. */
 export function findPlannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
   const results = tools.map((tool): Result<{ tool: FoundTool }> => {
     const path = toolPath(tool);
@@ -124,10 +124,10 @@ function findCandidates(directory: string): Result<{ candidates: readonly Candid
   return { ok: true, candidates: found.sort((a, b) => (a.path < b.path ? -1 : 1)) };
 }
 
-function inspect(
+async function inspect(
   file: string,
   name: ToolName,
-): Result<{ tool: FoundTool; diagnostics: readonly Diagnostic[] }> {
+): Promise<Result<{ tool: FoundTool; diagnostics: readonly Diagnostic[] }>> {
   const read = readFileBytes(file, maxToolBytes);
   if (!read.ok) {
     return fail(problem('TOOL003', file, `${name} cannot be used: ${read.reason}`));
@@ -138,7 +138,7 @@ function inspect(
     return fail(problem('TOOL004', file, `${name} cannot be used: ${elf.reason}`));
   }
   const { architecture, needed } = elf;
-  const found = detectVersion(name, architecture, bytes);
+  const found = await detectVersion(name, architecture, bytes);
   if (!found.ok) {
     return fail(
       problem('TOOL007', file, `cannot determine the version of ${name}: ${found.reason}`),

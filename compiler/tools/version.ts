@@ -1,18 +1,17 @@
 // Determines a tool's version by running it or, failing that, from its embedded metadata.
 
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
+import { runProcess } from '../io/process.ts';
 import type { Architecture, ToolName } from './tool.ts';
 
 /** `ran` is false if the version was read from the binary. */
 type FoundVersion = Result<{ version: string; ran: boolean }, Reason>;
 
-/** Generous limits for printing a version. */
+/** A generous limit for printing a version. */
 const timeoutMs = 10_000;
-const maxOutputBytes = 64 * 1024;
 
 const versionCommands: Readonly<
   Record<ToolName, { readonly argument: string; readonly answer: RegExp }>
@@ -33,11 +32,11 @@ const embeddedVersions: Readonly<Record<ToolName, RegExp>> = {
   age: /(?:mod\tfilippo\.io\/age\t|main\.Version=)v?(\d+\.\d+\.\d+)/gu,
 };
 
-export function detectVersion(
+export async function detectVersion(
   name: ToolName,
   architecture: Architecture,
   bytes: Buffer,
-): FoundVersion {
+): Promise<FoundVersion> {
   const here = { x64: 'amd64', arm64: 'arm64' }[process.arch as string];
   if (process.platform === 'linux' && here === architecture) return run(name, bytes);
   const version = readEmbeddedVersion(name, bytes);
@@ -49,34 +48,25 @@ export function detectVersion(
 }
 
 /** Runs a private copy of the inspected bytes, with no environment or input. */
-function run(name: ToolName, bytes: Buffer): FoundVersion {
+async function run(name: ToolName, bytes: Buffer): Promise<FoundVersion> {
   const { argument, answer } = versionCommands[name];
   const folder = mkdtempSync(join(tmpdir(), 'plan-tool-'));
   try {
     const program = join(folder, name);
     writeFileSync(program, bytes, { mode: 0o700 });
-    const ran = spawnSync(program, [argument], {
-      cwd: folder,
-      env: {},
-      stdio: ['ignore', 'pipe', 'pipe'],
-      encoding: 'utf8',
-      timeout: timeoutMs,
-      killSignal: 'SIGKILL',
-      maxBuffer: maxOutputBytes,
-    });
+    const ran = await runProcess('env', ['-i', program, argument], { cwd: folder, timeoutMs });
     // The temporary directory may be mounted noexec.
-    if (ran.error !== undefined && 'code' in ran.error && ran.error.code === 'EACCES') {
+    if (ran.status === 126 && ran.firstLine?.includes('Permission denied')) {
       const version = readEmbeddedVersion(name, bytes);
       return version === null
         ? failBecause(`${folder} cannot run programs`)
         : { ok: true, version, ran: false };
     }
-    const version = answer.exec(ran.stdout ?? '')?.[1];
+    const version = answer.exec(ran.stdout)?.[1];
     if (ran.status === 0 && version !== undefined) return { ok: true, version, ran: true };
-    const output = `${ran.stdout ?? ''}${ran.stderr ?? ''}`.trim().split('\n')[0] ?? '';
-    const end = ran.error?.message ?? `status ${ran.status ?? ran.signal}`;
+    const output = ran.firstLine === null ? '' : `: ${ran.firstLine}`;
     return failBecause(
-      `"${name} ${argument}" exited with ${end}${output === '' ? '' : `: ${output.slice(0, 200)}`}`,
+      `"${name} ${argument}" exited with ${ran.failure ?? `status ${ran.status}`}${output}`,
     );
   } finally {
     rmSync(folder, { recursive: true, force: true });

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # recover.sh: run this host's part of the recovery
 #
-# Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
+# Cluster acme. Run as root on any host, starting with host-1, the recovery host.
 # It dry-runs this host's next script, shows the consequences, applies it once you confirm, and says where to continue.
 # Each part of the review, such as promotion or row repair, is named before it begins.
 # Its own only change is to save what you decide about lost hosts (etcdctl put plan-recovery/incident), which it logs.
@@ -11,6 +11,8 @@
 #
 # Situations, without those questions:
 #   quorum is lost, and a server has its data   bash recover.sh --fenced HOST,HOST
+#   and the others all stopped at that moment   bash recover.sh --fenced HOST,HOST --no-partition
+#   somebody has to approve the plan first      bash recover.sh --save-plan FILE
 #   no server has usable data                   bash recover.sh --from FILE
 #   a host has lost its disk for good           bash recover.sh --replace HOST
 #   only one server's etcd data is bad          bash recover.sh --reattach HOST
@@ -24,14 +26,18 @@
 #   --verbose   also print every command
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --incident N   act only on recovery number N
-#   --recovery-host HOST   use the scripts that recover on HOST, and no others
+#   --recovery-host HOST   the server that restores quorum, if this script cannot find that out
 #
 # Restoring quorum:
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
-#   --from FILE   restore this backup instead of this host's data, losing every change made since
+#   --from FILE   restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data
 #   --identity FILE   the age private key for an encrypted backup
-#   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
+#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good
+#   --no-partition   confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them
+#   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
 #   --also HOST,HOST   other hosts that are permanently lost
+#   --save-plan FILE   save the restore plan instead of applying it, so that it can be approved
+#   --plan FILE   apply exactly this restore plan, which has to be less than an hour old
 #
 # Replacing hosts, also if the cluster has kept its quorum:
 #   --replace HOST,HOST   on the recovery host: remove hosts whose disks are lost for good, for new machines to take their names. This cannot be undone
@@ -47,36 +53,41 @@
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #
 # Databases:
+#   --remove-running HOST,HOST   drop the instances of these lost hosts even though their old machines are running
 #   --approve ID,ID   take these choices of a repair plan
 #   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
 #   --no-repair   compare rows and report, but change none
 #   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
 #   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
 #   --rebuild DB=NODE,...   dump this node to a file, drop it, and copy it again from the most complete one
+#   --data-lost DB,DB   their data on the recovery host is lost for good: drop its instances, and copy them again
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --cancel-task DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
-#   --skip-verification DB,DB   list these databases as NOT VERIFIED, and open their new nodes without completing them
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances. It opens no node
+#   --open-node DB=NODE,...   open these new nodes to clients as they are, without completing or verifying them
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node, instead of the one that the script would choose
+#   --accept ID,ID   record that a database is to stay in need of repair or at risk, as the table has shown it with this ID
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
-# --gone and --release are former names of --replace and --cancel-task.
-#
-# Exit status: 0 nothing is left to do here, 3 changes are pending, 64 usage error, otherwise that of the failed script.
+# Exit status: 0 nothing is left to do here, 3 changes are pending, or a database needs a repair or is at risk,
+# 64 usage error, otherwise that of the failed script.
 #
 # Contents. Search for a heading to go there.
 #   ---- main         the loop that observes, decides and acts. Start here
 #   ---- decide       the table that chooses the next step
 #   ---- run          how a script is started
 #   ---- confirm      what is shown and asked before a change. A short review can stop after this
+#   ---- restore plan  how the plan that the operator has confirmed reaches phase 1
 #   ---- observe      how this host and the cluster are read
 #   ---- decisions    which lost hosts the operator has decided to replace or retire
 #   ---- ask          the questions on a terminal
+#   ---- set-up       how a new server gets its backups and monitoring
 #   ---- report       the summary, and where to continue
 #   ---- status       the output of --status
 #   #### Checks       what the usual path reads and requires. A review of that path can stop after these
@@ -87,27 +98,31 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
     PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
-    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+# ---- values
 readonly CLUSTER='acme'
-declare PLAN='acme-host-1-06c4b23ddce6'
+readonly RUN_DIGEST='06c4b23ddce6'
 readonly PLAN_FAMILY='4e87e8d7'
-readonly RECOVERY_HOST='host-1'
-declare RECOVERY_API='http://192.168.104.1:3000'
-declare RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly -a RECOVERY_HOSTS=('host-1')
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly -a API_TLS=()
+readonly -a BUNDLED_TOOLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly DESTROYED_HOSTS=''
-declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
+declare -A ADDRESSES_OF=(
+  ['host-1']='192.168.104.1'
+  ['host-2']='192.168.104.2'
+  ['host-3']='192.168.104.3'
+)
 declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
@@ -133,8 +148,7 @@ readonly -A DATA_DIR_OF=(
   ['host-2']='/data/pgedge/control-plane'
   ['host-3']='/data/pgedge/control-plane'
 )
-readonly -A MACHINE_ID_OF=(['host-1']='' ['host-2']='' ['host-3']='')
-readonly -a BUNDLED_TOOLS=()
+readonly -A MACHINE_ID_OF=()
 readonly -A OPTION_SYNTAX=(
   ['--yes']=''
   ['--status']=''
@@ -146,8 +160,12 @@ readonly -A OPTION_SYNTAX=(
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
+  ['--allow-upgrade']=''
+  ['--no-partition']=''
   ['--hold-promotions']=''
   ['--also']='HOST,HOST'
+  ['--save-plan']='FILE'
+  ['--plan']='FILE'
   ['--replace']='HOST,HOST'
   ['--retire']='HOST,HOST'
   ['--return']='HOST,HOST'
@@ -157,12 +175,14 @@ readonly -A OPTION_SYNTAX=(
   ['--host']='HOST'
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
+  ['--remove-running']='HOST,HOST'
   ['--approve']='ID,ID'
   ['--source-of-truth']='DB=NODE,...'
   ['--no-repair']=''
   ['--compare-for']='N'
   ['--accept-divergence']='DB,DB'
   ['--rebuild']='DB=NODE,...'
+  ['--data-lost']='DB,DB'
   ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
   ['--cancel-task']='DB,DB'
@@ -170,26 +190,43 @@ readonly -A OPTION_SYNTAX=(
   ['--parallel']='N'
   ['--writes-paused']=''
   ['--skip-verification']='DB,DB'
+  ['--open-node']='DB=NODE,...'
   ['--database']='DB,DB'
   ['--source-node']='NODE'
+  ['--accept']='ID,ID'
   ['--compare']='DB,DB'
   ['--promote']='NAME,NAME'
-  ['----']='status'
 )
-readonly JOIN_OPTIONS=''
-readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
-  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions --also --retire'
-  '02-restore-on-host-1.sh restore host-1 host-1 always'
-  '03-rewrite-on-host-1.sh rewrite host-1 host-1 always'
-  '04-start-on-host-1.sh start host-1 host-1 always --also'
-  '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
-  '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
-  'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
-  'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --database --source-node --cancel-task --connect-as --parallel --no-verification'
-  '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
+readonly -a PLAN_FLAGS=('--from' '--allow-upgrade' '--no-partition' '--hold-promotions' '--also' '--retire')
+readonly -a STEPS=( # ROLE TARGET WHEN, in order. A - stands for the recovery host, which skips the steps that name it
+  'prepare - always'
+  'restore - always'
+  'rewrite - always'
+  'start - always'
+  'reattach host-2 always'
+  'reattach host-3 always'
+  'remove host-2 if-needed'
+  'remove host-3 if-needed'
+  'join host-2 if-needed'
+  'join host-3 if-needed'
+  're-add - if-needed'
+  'verify - always'
+)
+
+readonly -A JOB_OF=( # ROLE: its script, whether that runs on the recovery host or on its target, and its flags
+  ['prepare']='HOST/1-prepare.sh recovery-host --fenced --from --identity --allow-upgrade --no-partition --hold-promotions --also --retire --save-plan --plan'
+  ['restore']='HOST/2-restore.sh recovery-host --changes'
+  ['rewrite']='HOST/3-rewrite.sh recovery-host --changes'
+  ['start']='HOST/4-start.sh recovery-host --also --changes'
+  ['reattach']='HOST/6-reattach.sh target --swarm-token-file --recovery-host'
+  ['remove']='HOST/5-remove.sh recovery-host --target --also --retire --reattach --remove-running --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --data-lost --restore-database --delete-database --cancel-task --connect-as --parallel'
+  ['join']='HOST/6-join.sh target --swarm-token-file --allow-upgrade --recovery-host'
+  ['client-swarm']='HOST/7-enter-swarm.sh target --swarm-token-file --recovery-host'
+  ['client-clear']='HOST/7-clear.sh target --swarm-token-file --recovery-host'
+  ['client-join']='HOST/7-join-client.sh recovery-host --target --allow-upgrade'
+  ['clients']='HOST/7-start-clients.sh recovery-host'
+  ['re-add']='databases/re-add.sh recovery-host --target --accept-divergence --rebuild --data-lost --restore-database --delete-database --all --writes-paused --skip-verification --open-node --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --database --source-node --cancel-task --connect-as --parallel --no-verification --host'
+  ['verify']='HOST/8-verify.sh recovery-host --approve --accept --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
 
 # ---- main: the loop that observes, decides and acts.
@@ -198,13 +235,14 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
 # every change. The loop ends when a step calls `finish`, which exits.
 main() {
   initialize_from_bundle "$@"
+  choose_scripts
   open_summary_file
   if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
-  require_matching_recovery_host
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
+  require_valid_plan_options
   load_local_etcd_login
-  REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --promote --rebuild)
+  REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --accept --promote --rebuild)
   observe_cluster
   if may_be_starting && wait_for_local_control_plane; then observe_cluster; fi
   load_saved_host_decisions
@@ -212,13 +250,14 @@ main() {
   cache_piped_private_key
   require_valid_host_options
   update_lost_host_decisions
+  save_withdrawn_decisions
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   observe_this_host
   observe_old_cluster
   report_old_cluster
   if is_status_only; then report_progress; fi
-  warn_of_late_hold_promotions
+  warn_of_late_partition_options
   if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 runs them later
   while true; do
     decide
@@ -227,10 +266,19 @@ main() {
   done
 }
 
-require_matching_recovery_host() {
-  if [[ "${OPTIONS['--recovery-host']:-${RECOVERY_HOST}}" != "${RECOVERY_HOST}" ]]; then
-    die 64 "this bundle recovers on ${RECOVERY_HOST}" "recover on ${OPTIONS['--recovery-host']} ${OTHER_BUNDLE_ADVICE}"
-  fi
+# Chooses the recovery host, and fills SCRIPTS with the steps of a recovery on it. A row is SCRIPT ROLE HOST TARGET WHEN FLAG...
+choose_scripts() {
+  local found='' step role target when path place flags host
+  select_recovery_host "${found}"
+  SCRIPTS=()
+  for step in "${STEPS[@]}"; do
+    read -r role target when <<<"${step}"
+    if [[ "${target}" == "${RECOVERY_HOST}" ]]; then continue; fi
+    if [[ "${target}" == '-' ]]; then target="${RECOVERY_HOST}"; fi
+    read -r path place flags <<<"${JOB_OF["${role}"]}"
+    if [[ "${place}" == 'target' ]]; then host="${target}"; else host="${RECOVERY_HOST}"; fi
+    SCRIPTS+=("${path/HOST/${host}} ${role} ${host} ${target} ${when} ${flags}")
+  done
 }
 
 require_valid_host_options() {
@@ -254,13 +302,14 @@ require_valid_host_options() {
   done
 }
 
-# Warns if --hold-promotions is given too late. Phase 1 decides whether to block the promotions of every database node,
-# and saves that decision. The option therefore has no effect once quorum is restored.
-warn_of_late_hold_promotions() {
-  local record="${DATA_DIR_OF["${HOST}"]}/plan-recovery/seal"
-  if [[ -z "${OPTIONS['--hold-promotions']:-}" || -z "${FINISHED_PHASES}" ]]; then return; fi
-  if [[ -e "${record}" ]] && has_match -x 'current yes' "${record}"; then
+# Warns if --hold-promotions or --no-partition is given too late. Phase 1 decides whether to block the promotions of
+# every database node, and saves that decision. Those options therefore have no effect once quorum is restored.
+warn_of_late_partition_options() {
+  if [[ -z "${FINISHED_PHASES}" ]]; then return; fi
+  if [[ -n "${OPTIONS['--hold-promotions']:-}" ]] && is_restored_data_current; then
     warn '--hold-promotions has no effect, because quorum has been restored without it. If an instance returns with newer commits, see Commits that were set aside in no-primary.md'
+  elif [[ -n "${OPTIONS['--no-partition']:-}" && -n "${HELD_SCOPES}" ]] && ! is_restored_data_current; then
+    warn '--no-partition has no effect once quorum has been restored. To promote a node without waiting for its absent instances, use --promote'
   fi
 }
 
@@ -272,11 +321,15 @@ can_reattach() {
 }
 
 # Opens a temporary file as descriptor 8. The scripts that recover.sh starts append their results there, so that it can
-# print one summary at the end. The file is unlinked at once, so nothing is left behind.
+# print one summary at the end. Descriptor 7 is another, for the restore plan that the operator is shown. Both files are
+# unlinked at once, so nothing is left behind.
 open_summary_file() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
   exec 8>>"${file}"
+  rm -- "${file}"
+  file=$(mktemp /dev/shm/plan.XXXXXXXX)
+  exec 7>>"${file}"
   rm -- "${file}"
   export PLAN_GUIDED='yes'
 }
@@ -298,6 +351,7 @@ cache_piped_private_key() {
 # host, so that each database is updated only once. The next step is one of:
 #   run ROLE...   run this host's next script with one of these roles, if the observation is true of its target host
 #   hand-over     send the operator to another host, for the row of SCRIPTS that the observation has stored in ROW
+#   set-up        give this server its backups and monitoring back, without ending the run
 #   any other     end the run: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                     NEXT STEP
@@ -309,20 +363,25 @@ readonly TRANSITIONS='
   return     is_returning_with_disk          run reattach client-restart
   removal    is_host_to_be_removed           run remove
   join       is_joining_as_new_host          run join
+  join       can_set_up_joined_server        set-up
   clients    is_client_pending               run client-swarm client-clear client-join clients
   clients    find_next_unreplaced_client     hand-over
   clients    find_quarantined_client         hand-over
   databases  find_missing_server_for_status  hand-over
   databases  needs_instances_re_added        run re-add
-  verify     true                            run verify
+  verify     has_every_primary               run verify
+  verify     can_set_up_recovery_host        set-up
   end        is_cluster_unreadable           inconclusive
   end        find_pending_script_elsewhere   hand-over
+  end        needs_primary                   no-primary
   end        find_pending_verification       hand-over
   end        is_re_add_postponed             postponed
   end        find_host_to_replace            hand-over
   end        find_recovery_host              hand-over
   end        has_database_filter             other-databases
   end        has_unrestored_databases        unrestored
+  end        is_set_up_left_here             not-set-up
+  end        find_server_to_set_up           hand-over
   end        true                            finished'
 
 # Chooses the next step from the TRANSITIONS table. Sets ACTION to that step, and ROW to the entry in SCRIPTS for the
@@ -537,6 +596,21 @@ is_joining_as_new_host() {
 
 is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]; }
 
+can_set_up_joined_server() { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && can_set_up_this_server; }
+
+# The recovery host is set up last, so that its first backup does not delay the recovery.
+can_set_up_recovery_host() { [[ -z "${ELSEWHERE}" ]] && can_set_up_this_server; }
+
+can_set_up_this_server() { [[ "${IS_SET_UP_TRIED}" == 'no' ]] && is_set_up_left_here; }
+
+is_set_up_left_here() { is_listed "${HOST}" "${SERVERS_TO_SET_UP:-}"; }
+
+# Succeeds if another server still has to be set up, and sets ROW to its script.
+find_server_to_set_up() {
+  local host="${SERVERS_TO_SET_UP%% *}"
+  [[ -n "${host}" ]] && ROW="before/install-timer.sh install-timer ${host} ${host}"
+}
+
 is_client_pending() {
   local host="$1" when="$2" role="$3"
   case "${role}" in
@@ -566,7 +640,7 @@ find_quarantined_client() {
   if [[ -z "${LAST_APPLIED}" ]] && is_server "${HOST}"; then return 1; fi
   for host in ${WAITING_CLIENTS}; do
     if is_one_of "${host}" "${HOSTS[@]}" && is_back_in_cluster "${host}"; then
-      ROW="if-needed/promote-on-${host}.sh promote ${host} ${host}"
+      ROW="databases/promote.sh promote ${host} ${host}"
       return 0
     fi
   done
@@ -588,6 +662,19 @@ find_unreplaced_server() {
 find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
 
 needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
+
+# Succeeds unless a database node is held without a primary. Verification takes minutes and restarts the servers, and
+# could only report that node as broken, so the operator's decision about the node comes first. A database that is not to be
+# verified does not hold up the others.
+has_every_primary() {
+  local scope
+  for scope in ${HELD_SCOPES}; do
+    if ! is_listed "${scope%%:*}" "${OPTIONS['--skip-verification']:-}"; then return 1; fi
+  done
+}
+
+# Succeeds if a database node is held, and no script is left that might give it a primary.
+needs_primary() { [[ -n "${HELD_SCOPES}" && -z "${ELSEWHERE}${POSTPONED}" ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
 
@@ -710,6 +797,8 @@ act() {
   case "${ACTION}" in
     run) run_script_row "${ROW}" ;;
     skip) FINISHED+=("${ROW%% *}") ;;
+    set-up) set_up_this_server ;;
+    not-set-up) finish 3 here "The recovery is not finished, because ${HOST} is not set up. Follow the advice above, then run recover.sh again." ;;
     hand-over) continue_on_other_host "${ROW}" ;;
     wait) finish_with_quorum_intact ;;
     idle) finish 78 stopped 'Quorum is intact, and no recovery is in progress.' ;;
@@ -720,6 +809,7 @@ act() {
     inconclusive)
       finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
       ;;
+    no-primary) finish_without_primary ;;
     postponed)
       if [[ -n "${REMEDY}" ]]; then finish 3 here "Next: ${REMEDY}" "${POSTPONED}"; fi
       finish 3 here "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
@@ -733,10 +823,21 @@ act() {
   esac
 }
 
+# Ends the run while a database node is held. The promote script has printed the commands that can give it a primary.
+finish_without_primary() {
+  local scope script='databases/promote.sh'
+  for scope in ${HELD_SCOPES}; do
+    if has_match -xF -- "Diverged: ${scope}" /dev/fd/8; then
+      finish 3 here "Next: choose the primary of ${scope}, with one of the commands above. See partition.md" "${script}"
+    fi
+  done
+  finish 3 here "Next: give ${HELD_SCOPES// /, } a primary, as the warning above says. See no-primary.md" "${script}"
+}
+
 run_script_row() {
   local row="$1"
   local script role flags
-  read -r script role _ _ _ flags <<<"${row}"
+  read -r script role _ TARGET _ flags <<<"${row}"
   if [[ "${role}" == 're-add' ]]; then
     run_re_add_script "${script}" "${flags}"
   else
@@ -766,7 +867,7 @@ run_pending_promotions() {
   if [[ -z "${RECORDS}" ]] || ! has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then return 0; fi
   work=$(list_local_pending_promotions)
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
-  run_script "if-needed/promote-on-${HOST}.sh" promote '--promote --also'
+  run_script databases/promote.sh promote '--host --recovery-host --promote --also'
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
 }
 
@@ -784,6 +885,10 @@ run_script() {
   local script="$1" role="$2" flags="$3"
   local log_before log_after status=0
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
+  if [[ -n "${OPTIONS[--plan]:-}${OPTIONS['--save-plan']:-}" ]] && ! is_restore_phase "${role}"; then
+    finish 3 here "A restore plan covers only phases 1 to 4. Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"
+  fi
+  if [[ -n "${OPTIONS[--plan]:-}" && "${role}" == 'prepare' ]]; then flags='--plan --fenced --identity'; fi
 
   if ! is_confirmed "${role}"; then
     mark_summary_position
@@ -797,11 +902,7 @@ run_script() {
       handle_script_failure "${status}" "${script}" "${role}" "${flags}"
       return
     fi
-    ask_about_unreachable_servers
-    if has_requested_flag --hold-promotions && [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then
-      run_script "${script}" "${role}" "${flags}" # the answer has changed the consequences
-      return
-    fi
+    if [[ "${role}" == 'prepare' ]] && ! is_status_only; then present_restore_plan; fi
     confirm_script "${script}" "${role}"
     status=0
   fi
@@ -819,10 +920,11 @@ run_script() {
   if ((status != 0)) && ! is_failure_tolerated "${role}" "${status}"; then
     handle_script_failure "${status}" "${script}" "${role}" "${flags}"
   fi
+  if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then load_saved_host_decisions; fi # those of the plan
   log_after=$(get_log_size)
   if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
   LAST_APPLIED="${script}"
-  if ((status == 0)); then record_completed_step "${script}"; fi
+  if ((status == 0)); then record_completed_step "${role}" "${TARGET}"; fi
 }
 
 # Starts a script, and passes on those of the operator's options that the script accepts.
@@ -831,7 +933,7 @@ start_script() {
   local given
   local -a accepted passed=()
   read -ra accepted <<<"--address --moved --incident --verbose --wait-factor ${flags}"
-  given=$(list_passed_options "${accepted[@]}") || abort
+  given=$(list_passed_options "${script}" "${arguments[0]:-}" "${accepted[@]}") || abort
   if [[ -n "${given}" ]]; then mapfile -t passed <<<"${given}"; fi
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
@@ -840,16 +942,33 @@ start_script() {
 # So --also and --retire include the hosts from the operator's saved decisions, and not just those that this run was
 # given.
 list_passed_options() {
+  local script="$1" mode="$2"
   local flag hosts
-  for flag in "$@"; do
+  for flag in "${@:3}"; do
     hosts=''
     case "${flag}" in
+      --host) hosts="${HOST}" ;;
+      --recovery-host) hosts="${RECOVERY_HOST}" ;;
+      --target) hosts="${TARGET}" ;;
+      --moved) hosts=$(list_moves_for_script "${script}") || abort ;;
       --also) hosts=$(list_hosts_by_decision replace retire) || abort ;;
       --retire) hosts=$(list_hosts_by_decision retire) || abort ;;
+      --plan) list_plan_options "${mode}" ;;
+      --save-plan) ;;
       *) list_given_options "${flag}" ;;
     esac
     if [[ -n "${hosts}" ]]; then printf '%s\n' "${flag}" "${hosts}"; fi
   done
+}
+
+# Prints the value of --moved for a script. The scripts in a client host's folder know no other client host.
+list_moves_for_script() {
+  local script="$1" moves="${OPTIONS[--moved]:-}"
+  local move
+  if is_server "${HOST}" || [[ "${script}" != "${HOST}"/[1-8]-* ]]; then echo "${moves}" && return; fi
+  for move in ${moves//,/ }; do
+    if is_one_of "${move%%=*}" "${HOST}" "${SERVERS[@]}"; then echo "${move}"; fi
+  done | paste -sd ,
 }
 
 mark_summary_position() { SUMMARY_START=$(wc -l </dev/fd/8); }
@@ -861,16 +980,18 @@ read_summary() {
 }
 
 # Succeeds if a script's failure should not stop the recovery. That is the case if the promote script has to leave a
-# node without a primary, because a later step may bring back the instance that the node is waiting for.
+# node without a primary, because a later step may bring back the instance that the node is waiting for. It is
+# also the case if a new server cannot be set up: see set_up_this_server.
 is_failure_tolerated() {
   local role="$1" status="$2"
   if has_requested_flag --confirm; then return 1; fi
+  if [[ "${role}" == 'install-timer' ]] && ! is_one_of "${status}" 3 130 137 143; then return 0; fi
   [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
 
 get_log_size() {
   local log="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
-  if [[ -e "${log}" ]]; then stat -c %s -- "${log}"; else echo none; fi
+  if [[ -e "${log}" ]]; then get_file_size "${log}"; else echo none; fi
 }
 
 # Handles a script that has failed: retries it once the operator has supplied a missing input, or ends the run with
@@ -899,6 +1020,9 @@ handle_script_failure() {
     refer_to_unreplaced_server "${status}"
   fi
   if [[ -n "${REMEDY}" ]]; then finish "${status}" stopped "Next: ${REMEDY}" "${script}"; fi
+  if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then
+    finish "${status}" stopped 'The saved plan has not been applied. Follow the advice above.' "${script}"
+  fi
   if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then refer_to_host_of_held_node; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
   unread=$(read_summary Unread)
@@ -934,6 +1058,7 @@ resume_earlier_recovery() {
   info 'The restored cluster has quorum again, so the earlier recovery continues'
   load_saved_host_decisions
   update_lost_host_decisions
+  save_withdrawn_decisions
 }
 
 # ---- confirm: these functions show what a script would do, and ask whether to apply it.
@@ -951,8 +1076,9 @@ is_confirmed() {
 confirm_script() {
   local script="$1" role="$2"
   if is_status_only; then finish_with_local_next_step "${script}"; fi
+  if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'yes' ]]; then finish_with_saved_plan; fi
+  if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  if [[ "${role}" == 'prepare' ]]; then list_changes_of_phases_2_to_4; fi
   # Ask about a removal or a promotion only if it has consequences that the operator has not confirmed yet. Each lost
   # host has its own removal script, but the prompt of the first script has already named all lost hosts. The promote
   # script reports no consequence if it only cleans up after a promotion on another host.
@@ -961,7 +1087,7 @@ confirm_script() {
     show_consequences false
     if ! is_safe_without_prompt "${role}"; then ask_to_apply "${script}" "${role}"; fi
   fi
-  read_summary Consequence | sed 's/^/Confirmed: /' >&8
+  read_summary Consequence | cut -d ' ' -f 1,2 | sed 's/^/Confirmed: /' >&8
   add_to_summary "Confirmed script: ${script##*/}"
 }
 
@@ -969,16 +1095,17 @@ confirm_script() {
 # needless prompts teach the operator to confirm without reading.
 is_safe_without_prompt() {
   local role="$1"
-  local irreversible subjects
+  local irreversible kinds
   irreversible=$(read_summary Irreversible) || abort
-  subjects=$(read_summary Consequence | cut -d ' ' -f 1) || abort
-  [[ -z "${irreversible}" ]] && [[ "${role}" == 'clients' || "${role} ${subjects}" == 'verify databases' ]]
+  kinds=$(read_summary Consequence | cut -d ' ' -f 2) || abort
+  [[ -z "${irreversible}" ]] \
+    && { is_one_of "${role}" clients install-timer || [[ "${role} ${kinds}" == 'verify verified' ]]; }
 }
 
 has_new_consequences() {
   local role="$1"
   local consequences consequence
-  consequences=$(read_summary Consequence) || abort
+  consequences=$(read_summary Consequence | cut -d ' ' -f 1,2) || abort
   if [[ "${role}" == 'promote' ]]; then
     [[ -n "${consequences}" ]]
     return
@@ -1011,6 +1138,7 @@ ask_to_apply() {
       return
     elif [[ "${typed}" == 'show' ]]; then
       read_summary Detail >&3
+      if [[ "${role}" == 'prepare' ]]; then show_changes_of_phases_2_to_4; fi
       show_consequences true
     elif is_answer_no "${typed}"; then
       break
@@ -1040,22 +1168,83 @@ get_confirmation_question() {
   esac
 }
 
-# Adds the changes of phases 2 to 4 to the details that the operator sees after typing `show`. These phases cannot be
-# dry-run until phase 1 has written its preflight record, so the changes are read from the scripts' headers.
-list_changes_of_phases_2_to_4() {
+# These phases cannot be dry-run until phase 1 has finished, so each lists all the changes that it can make.
+show_changes_of_phases_2_to_4() {
   local row script role
-  # shellcheck disable=SC2034  # read by show_planned_changes
-  local RUN_DIR="plan-recovery/${PLAN}-<n>" RECOVERY_ID="${PLAN}-<n>.<random>" title
-  print_dry_run_detail 'Phases 2 to 4 follow without a pause:'
+  echo 'Phases 2 to 4 follow without a pause:'
   for row in "${SCRIPTS[@]}"; do
     read -r script role _ <<<"${row}"
-    if ! is_one_of "${role}" restore rewrite start; then continue; fi
-    if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-    title=$(sed -n '2s/^# //p' -- "${script}")
-    print_dry_run_detail "  ${title}"
-    show_planned_changes "${script}"
+    if is_one_of "${role}" restore rewrite start; then PLAN_GUIDED='' start_script "${script}" '' --changes </dev/null; fi
   done
-  print_dry_run_detail "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
+  echo '  If a database node is held, databases/promote.sh then promotes its most advanced instance.'
+} >&3
+
+# ---- restore plan: these functions show the plan for phases 1 to 4, and hand exactly that plan to phase 1.
+
+# A saved plan has every decision, so no option may add to them.
+require_valid_plan_options() {
+  local given
+  if [[ -z "${OPTIONS['--save-plan']:-}${OPTIONS[--plan]:-}" ]]; then return 0; fi
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
+    die 78 "a restore plan is for the recovery host, and this is ${HOST}" "run this command on ${RECOVERY_HOST}"
+  elif is_status_only || [[ -n "${OPTIONS['--save-plan']:-}" && -n "${OPTIONS[--plan]:-}${OPTIONS[--yes]:-}" ]]; then
+    die 64 '--save-plan does not go with --plan or --yes, and neither goes with --status' 'leave one of them out'
+  fi
+  require_place_for_plan
+  given=$(list_given_options "${PLAN_FLAGS[@]}" --replace --return --reattach --promote)
+  if [[ -n "${OPTIONS[--plan]:-}" && -n "${given}" ]]; then
+    die 64 "${given%%$'\n'*} cannot change a saved plan" 'leave it out, or save a new plan with it'
+  fi
+}
+
+# Prints the option by which phase 1 gets its plan, one word per line. Its dry run saves a new plan for the operator to
+# see, and --apply gets that one back. An unattended run has no dry run, so phase 1 then makes a plan and applies it.
+list_plan_options() {
+  local mode="$1"
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then
+    list_given_options --plan
+  elif [[ "${mode}" == '--apply' && "${IS_PLAN_SHOWN}" == 'yes' ]]; then
+    printf '%s\n' --plan /dev/fd/7
+  elif [[ "${mode}" != '--apply' ]] && ! is_status_only; then
+    printf '%s\n' --save-plan /dev/fd/7
+  fi
+}
+
+# Asks the questions that the dry run of phase 1 has left open, and puts the plan's effects on the screen.
+present_restore_plan() {
+  local plan="${OPTIONS[--plan]:-/dev/fd/7}" effects irreversible
+  if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then ask_about_fencing; fi
+  if [[ -z "${OPTIONS[--plan]:-}" ]] && is_interactive && is_true .asksAboutPartition "${plan}"; then
+    ask_about_partition
+    add_answer_to_plan
+  fi
+  effects=$(list_restore_effects "${plan}" | sed 's/^/Consequence: /')
+  irreversible=$(describe_irreversible_restore_effects "${plan}")
+  add_to_summary "${effects}"
+  add_to_summary "Irreversible: ${irreversible}"
+  IS_PLAN_SHOWN='yes'
+}
+
+# Derives the plan again from the same facts and the operator's answer. Nothing is observed again.
+add_answer_to_plan() {
+  local flag='--hold-promotions' plan
+  if [[ -n "${OPTIONS['--no-partition']:-}" ]]; then flag='--no-partition'; fi
+  plan=$(jq --arg flag "${flag}" '.facts | .options[$flag] = "yes"' /dev/fd/7 | derive_restore_plan)
+  printf '%s\n' "${plan}" >/dev/fd/7
+}
+
+finish_with_saved_plan() {
+  local fenced given command
+  local -a words=(--yes --plan "${OPTIONS['--save-plan']}")
+  show_consequences true
+  (umask 077 && save_restore_plan /dev/fd/7)
+  fenced=$(jq -r '.fence | join(",")' /dev/fd/7)
+  if [[ -n "${fenced}" ]]; then words+=(--fenced "${fenced}"); fi
+  if [[ -n "${IDENTITY}" ]]; then OPTIONS[--identity]='-'; fi
+  given=$(list_given_options --identity --host --address --moved --recovery-host --incident)
+  if [[ -n "${given}" ]]; then mapfile -t -O "${#words[@]}" words <<<"${given}"; fi
+  command=$(quote_words "${words[@]}")
+  finish 3 here "Saved the plan. To apply it within an hour, run: bash recover.sh ${command}"
 }
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
@@ -1078,7 +1267,7 @@ observe_this_host() {
     FINISHED_PHASES='prepare restore rewrite'
     if needs_swarm_force_new_cluster; then NEEDS_REVIVAL='yes'; fi
     if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_phase_4; then FINISHED_PHASES+=' start'; fi
-    if has_any_file "${RUN_DIR}"/*-start-clients-on-*.done; then FINISHED_PHASES+=' clients'; fi
+    if has_finished_job "${RUN_DIR}" clients; then FINISHED_PHASES+=' clients'; fi
   fi
 }
 
@@ -1127,6 +1316,7 @@ load_local_etcd_login() {
 #   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
 #   WAITING_CLIENTS    the client hosts with a quarantined instance
 #   RETIRED_HOSTS      the hosts that no machine will replace
+#   SERVERS_TO_SET_UP  the new servers that lack the backups and monitoring that the old ones had
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no: whether this machine has intact credentials
 #   CREDENTIAL_DAMAGE  what is wrong with its credentials, if it has damaged ones
@@ -1138,9 +1328,9 @@ load_local_etcd_login() {
 #   RECORDS            the recovery's keys in etcd (see read_etcd_database_state); empty on a host that cannot log in
 #   IS_RECORD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
-  local summary recovery_id incident
+  local summary recovery_id incident set_up
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
-  IS_RECORD_UNREAD='no'
+  IS_RECORD_UNREAD='no' SERVERS_TO_SET_UP='' SET_UP_STATE=''
   HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLEARED_CLIENTS=''
   CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
   if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
@@ -1157,9 +1347,10 @@ observe_cluster() {
   if [[ -n "${RECORDS}" ]]; then
     summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
       <<<"${RECORDS}")
-    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident \
+    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident set_up \
       <<<"${summary}"
     if is_recovery_of_this_bundle "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
+    observe_set_up "${set_up}"
   fi
   if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_need_instances_re_added; then LACKS_INSTANCES='maybe'; fi
 }
@@ -1181,25 +1372,9 @@ may_be_starting() {
   ! is_cluster_up || { is_listed "${HOST}" "${JOINED_HOSTS}" && ! is_listening "${API_URL_OF["${HOST}"]}" 0.3; }
 }
 
-# Detects split brain, and sets OLD_CLUSTER_HOSTS. A server whose etcd has a leader, but is not a member of the restored
-# cluster, must be running the old cluster.
+# Detects split brain, and sets OLD_CLUSTER_HOSTS.
 observe_old_cluster() {
-  local host outsiders=''
-  if [[ "${IS_ANNOUNCED}" == 'no' ]]; then return 0; fi
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${JOINED_HOSTS}"; then outsiders+=" ${host}"; fi
-  done
-  OLD_CLUSTER_HOSTS=$(query_each_in_parallel "${outsiders}" print_host_if_in_old_cluster | paste -sd ' ')
-}
-
-print_host_if_in_old_cluster() {
-  local host="$1"
-  local has_leader voters
-  if ! is_listening "${CLIENT_URL_OF["${host}"]}" 0.3; then return 0; fi
-  has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}") || return
-  if [[ "${has_leader}" != 'yes' ]]; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
-  if ! is_listed "${host}" "${voters}"; then echo "${host}"; fi
+  if [[ "${IS_ANNOUNCED}" == 'yes' ]]; then OLD_CLUSTER_HOSTS=$(list_old_cluster_hosts "${JOINED_HOSTS}" 0.3); fi
 }
 
 # Prints the servers that are voting members. If this machine cannot query etcd, for example because it is new, it
@@ -1240,7 +1415,7 @@ list_absent_voters() {
 may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
-    || has_any_address_changed \
+    || [[ -n "${OPTIONS['--data-lost']:-}" ]] || has_any_address_changed \
     || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
 }
 
@@ -1304,12 +1479,46 @@ update_lost_host_decisions() {
   add_lost_hosts_from_options
 }
 
+# Deletes the saved decisions about the hosts that are back, and about those that the operator expects to return after
+# all. That needs no confirmation, because waiting for a host loses nothing. It also cannot wait for the next script,
+# which may refuse, or may promote an instance on the strength of the saved decision.
+# A client host may return without any script, so every host looks for hosts that are back. Otherwise the decision
+# would apply again as soon as that host reboots.
+save_withdrawn_decisions() {
+  local withdrawn host LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
+  if is_status_only; then return 0; fi
+  if [[ -n "${OPTIONS[--return]:-}" && "${IS_RECORD_UNREAD}" == 'yes' ]]; then
+    finish 75 stopped 'Could not save --return, because etcd does not answer. Run the same command again.'
+  fi
+  withdrawn=$(list_withdrawn_decisions)
+  if [[ -z "${withdrawn}" ]]; then return 0; fi
+  for host in ${withdrawn}; do
+    (forget_lost_host_decision "${host}")
+    unset 'LOST_HOST_ACTION_OF[${host}]'
+    info "${host} is no longer given up"
+  done
+  if [[ "${INCIDENT}" == open* ]]; then
+    INCIDENT=$(get_recovery_status_from_etcd) || die_timed_out 'could not read the saved decisions' 'run recover.sh again'
+  fi
+}
+
+list_withdrawn_decisions() (
+  local host
+  load_lost_host_decisions "${INCIDENT}"
+  for host in "${!LOST_HOST_ACTION_OF[@]}"; do
+    if is_removed "${host}" || is_removal_requested "${host}"; then continue; fi
+    if is_host_up "${host}" || is_listed "${host}" "${OPTIONS[--return]:-},${OPTIONS[--reattach]:-}"; then
+      echo "${host}"
+    fi
+  done
+)
+
 # Prints the hosts for which the operator has made one of these decisions (replace or retire), separated by commas.
 list_hosts_by_decision() {
   local host
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
     if is_one_of "${LOST_HOST_ACTION_OF["${host}"]}" "$@"; then echo "${host}"; fi
-  done | sort | paste -sd ,
+  done | sort -V | paste -sd ,
 }
 
 # Prints the --retire and --replace options that confirm the removal of every host that the operator has declared
@@ -1338,9 +1547,9 @@ confirm_changed_decisions() {
     if ! is_host_still_missing "${host}"; then
       continue
     elif [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then
-      add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
+      add_to_summary "Consequence: ${host} given-up is no longer waited for. Removing it is a later decision"
     elif is_listed "${host}" "${saved//=/ }"; then
-      add_to_summary "Consequence: ${host} is expected to return after all"
+      add_to_summary "Consequence: ${host} expected is expected to return after all"
     fi
   done
   if ! is_confirmed decision; then confirm_script 'The decision' decision; fi
@@ -1360,7 +1569,7 @@ has_unsaved_decisions() {
 
 save_changed_decisions() {
   if ! has_unsaved_decisions; then return 0; fi
-  local LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
+  local LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
   (
     drop_outdated_host_decisions
     save_lost_host_decisions
@@ -1377,10 +1586,10 @@ run() {
 # ---- ask: these functions ask the operator for the facts that a script cannot observe.
 
 # Succeeds if the operator is to be asked what has happened to the lost hosts. The questions are skipped if nobody is at
-# the terminal, if an option already names other hosts, or if the run only reports the status.
+# the terminal, if an option or a saved plan already has the answers, or if the run only reports the status.
 will_ask_about_hosts() {
   local given
-  given=$(list_given_options --fenced --replace --retire --return --reattach --join --status) || abort
+  given=$(list_given_options --fenced --replace --retire --return --reattach --join --status --plan) || abort
   is_interactive && [[ -z "${given}" ]]
 }
 
@@ -1456,17 +1665,52 @@ ask_for_backup() {
   fi
 }
 
-# Asks what phase 1 cannot find out about the servers that do not answer: whether they are fenced, and whether they may
-# have kept running behind a network partition.
-ask_about_unreachable_servers() {
-  local servers confirmed
+# Has the operator confirm that the servers which do not answer are fenced.
+ask_about_fencing() {
+  local servers
   servers=$(read_summary Request | sed -n 's/^--fenced //p')
   if [[ -n "${servers}" ]]; then
     confirm_fencing "${servers}" 'run bash recover.sh again'
     record_answer --fenced "${servers// /,}"
   fi
-  confirmed=$(read_summary Request | sed -n 's/^--hold-promotions //p')
-  if has_requested_flag --hold-promotions; then ask_about_partition "${confirmed}"; fi
+}
+
+# ---- set-up: these functions give a new server the backups and monitoring that the old one had.
+
+# Sets SERVERS_TO_SET_UP to the servers in the cluster that lack them, and SET_UP_STATE to this host's own record.
+observe_set_up() {
+  local states="$1"
+  local entry host
+  for entry in ${states}; do
+    host="${entry%=*}"
+    if [[ "${host}" == "${HOST}" ]]; then SET_UP_STATE="${entry#*=}"; fi
+    if [[ "${IS_ANNOUNCED}" == 'no' ]] || ! is_server "${host}" || ! is_registered "${host}"; then continue; fi
+    if [[ "${entry}" == *=pending ]] || { [[ "${host}" == "${HOST}" ]] && is_set_up_due "${SET_UP_STATE}"; }; then
+      SERVERS_TO_SET_UP+="${SERVERS_TO_SET_UP:+ }${host}"
+    fi
+  done
+}
+
+# Runs the install-timer script. The run goes on if that fails, for example because the new machine cannot log in to the
+# off-host target yet: the operator still has to learn where the recovery continues.
+set_up_this_server() {
+  local script='before/install-timer.sh'
+  IS_SET_UP_TRIED='yes'
+  run_script "${script}" install-timer --host
+  if is_set_up_left_here; then
+    info "Correct that, then run bash recover.sh on ${HOST} again. To do without its timers instead: bash ${PWD@Q}/${script} --host ${HOST} --apply --remove"
+  else
+    COMPLETED_STEPS+=("set up its backups and monitoring")
+    add_to_summary "Reminder: to rehearse a recovery from the new backup now, and not within a week, run on ${HOST}: bash set-up.sh --apply"
+  fi
+}
+
+# Nothing shows whether the server that this machine has replaced took its backups through cron, or took none.
+remind_of_unknown_set_up() {
+  if [[ -z "${RECORDS}" || -n "${SET_UP_STATE}" ]] || has_backup_timer; then return 0; fi
+  if has_any_file "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/*-*/{joining,new-machine}; then
+    info "Reminder: ${HOST} has no timers for backups and monitoring. Unless cron runs those, run here: bash set-up.sh --apply"
+  fi
 }
 
 # ---- report: these functions say what has been done, and where to continue.
@@ -1481,9 +1725,10 @@ continue_on_other_host() {
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
   if [[ "${host}" == "${HOST}" ]]; then finish_with_local_next_step "${script}" "${options}"; fi
   if [[ -n "${CREDENTIAL_DAMAGE}" && "${role} ${subject}" == "remove ${HOST}" ]]; then
+    require_ca_certificate "${DATA_DIR_OF["${HOST}"]}"
     if ! is_cluster_up; then status=75; fi
     advise_on_damaged_credentials
-    options=" --replace ${HOST}"
+    options=" --remove-running ${HOST} --replace ${HOST}"
   elif is_restore_phase "${role}"; then
     status=75
     info "The recovery is led by ${host}, which has not brought the cluster back yet, or cannot be reached from here"
@@ -1493,9 +1738,10 @@ continue_on_other_host() {
     options=" --replace ${HOST}"
   elif [[ "${role}" == 'promote' ]]; then
     info "A database instance on ${host} stays stopped until its data has been checked there"
+  elif [[ "${role}" == 'install-timer' ]]; then
+    info "The new ${host} still lacks its backups and monitoring"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
     machine='its new machine'
-    if ! is_interactive; then options="${JOIN_OPTIONS}"; fi
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
     if [[ "${role}" == 'join' ]]; then role='manager'; else role='worker'; fi
     info "To join the Swarm, ${host} will ask for a token. To print it, run on ${RECOVERY_HOST}: docker swarm join-token ${role}"
@@ -1509,8 +1755,17 @@ continue_on_other_host() {
   if ! is_status_only; then report_absent_clients; fi
   options+=$(get_moved_option "${host}")
   # Name the next script only in unattended runs, for automation. A person needs only the host and the command.
-  if ! is_interactive; then due="${script}. "; fi
+  if ! is_interactive; then due="$(describe_script "${script}"). "; fi
   finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: bash recover.sh${options}" "${script}" "${host}"
+}
+
+# Prints the path of the next script, with --target if it acts on another host than its own.
+describe_script() {
+  local script="$1"
+  local path host target
+  read -r path _ host target _ <<<"${ROW:-}"
+  if [[ "${path}" == "${script}" && "${target}" != "${host}" ]]; then script+=" --target ${target}"; fi
+  printf '%s\n' "${script}"
 }
 
 advise_on_damaged_credentials() {
@@ -1530,14 +1785,15 @@ is_blocked_by_other_host() {
 
 finish_with_local_next_step() {
   local script="$1" options="${2:-}"
-  local word due='' words=()
-  if [[ -n "${OPTIONS[--json]:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}${options:+, with${options}}" "${script}"; fi
+  local word due words=()
+  due="$(describe_script "${script}"), "
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then finish 3 here "Next: ${due}here on ${HOST}${options:+, with${options}}" "${script}"; fi
   for word in "${TYPED_OPTIONS[@]}"; do
     if [[ "${word}" != '--status' ]]; then words+=("${word}"); fi
   done
   if ((${#words[@]} > 0)); then options+=" $(quote_words "${words[@]}")"; fi
-  if ! is_interactive; then due="${script}, "; fi
-  if ! is_interactive && [[ "${script}" == *-remove-* ]] && has_unconfirmed_removal; then
+  if is_interactive; then due=''; fi
+  if ! is_interactive && [[ "${script}" == */5-remove.sh ]] && has_unconfirmed_removal; then
     options+=$(get_removal_options)
   fi
   finish 3 here "Next: ${due}here on ${HOST}, run: bash recover.sh${options}" "${script}"
@@ -1589,14 +1845,10 @@ get_moved_option() {
 }
 
 record_completed_step() {
-  local script="$1"
-  local row path role subject achievement
-  for row in "${SCRIPTS[@]}"; do
-    read -r path role _ subject _ <<<"${row}"
-    if [[ "${path}" == "${script}" ]]; then break; fi
-  done
+  local role="$1" subject="$2"
+  local achievement
   case "${role}" in
-    prepare | restore | rewrite) return ;;
+    prepare | restore | rewrite | install-timer) return ;; # set_up_this_server reports the last one
     start)
       achievement='restored quorum'
       if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then achievement='revived the Swarm'; fi
@@ -1633,15 +1885,16 @@ print_summary() {
   info "Cluster: the API is up${cluster:+; ${cluster}}"
   if [[ -n "${databases}" ]]; then info "Databases: ${databases}"; fi
   report_closed_nodes
-  sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | while IFS= read -r reminder; do info "${reminder}"; done
+  remind_of_unknown_set_up
+  sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | sort -V | while IFS= read -r reminder; do info "${reminder}"; done
 }
 
 # Reports what this run has dropped from the databases. An unfinished update is reported as "possibly dropped", because
 # the Control Plane continues an update even after the script that sent it has stopped.
 report_dropped_nodes() {
   local dropped unfinished
-  dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | abridge_lines)
-  unfinished=$(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort | uniq -u | abridge_lines)
+  dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | sort -V | abridge_lines)
+  unfinished=$(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort -V | uniq -u | abridge_lines)
   if [[ -n "${dropped}" ]]; then info "Dropped: ${dropped}"; fi
   if [[ -n "${unfinished}" ]]; then info "Possibly dropped, by an unfinished update: ${unfinished}"; fi
 }
@@ -1698,14 +1951,12 @@ finish_with_quorum_intact() {
 }
 
 # Ends a recovery that has no steps left. A database may still need the operator's decision, which verification shows as
-# REPAIR. Except with --status, the exit status is 0 even then, because that database works, and callers rely on this
-# status.
+# REPAIR or AT RISK.
 finish_with_recovery_result() {
-  local undecided status=0
+  local undecided
   undecided=$(get_databases_awaiting_decision "${INCIDENT}")
   if [[ -n "${undecided}" ]]; then
-    if is_status_only; then status=3; fi
-    finish "${status}" here "The cluster is back, but ${undecided} still needs your decision. Do what the table above says, then run recover.sh again."
+    finish 3 here "The cluster is back, but ${undecided} still needs your decision. Do what the table above says, then run recover.sh again."
   fi
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "For the state of the databases, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
   finish 0 finished 'The recovery is finished.'
@@ -1714,6 +1965,9 @@ finish_with_recovery_result() {
 report_old_cluster() {
   if [[ -z "${OLD_CLUSTER_HOSTS}" ]]; then return 0; fi
   warn "split brain: the old cluster is running on ${OLD_CLUSTER_HOSTS// /, }, and whatever it accepts will be lost. Run bash recover.sh on those hosts now, or power them off"
+  if is_status_only; then return 0; fi
+  local LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
+  record_event split-brain hosts="${OLD_CLUSTER_HOSTS}"
 }
 
 finish_interrupted() {
@@ -1726,7 +1980,21 @@ finish_interrupted() {
 
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
-  local left moved statuses repairs='{}'
+  local undecided left moved statuses repairs='{}'
+  undecided=$(get_databases_awaiting_decision "${INCIDENT:-}")
+  # The next step may be on another host, but the decision is still left to do on this one.
+  if [[ -n "${undecided}" && "${status} ${HOST}" == "0 ${RECOVERY_HOST}" ]]; then
+    status=3
+    LEFT+=("your decision on ${undecided}")
+  fi
+  if ((status == 0)) && is_set_up_left_here; then
+    status=3
+    LEFT+=("setting up ${HOST}")
+  fi
+  if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'no' ]] && ((status == 0 || status == 3)); then
+    status=78
+    info "No plan was saved, because phase 1 is not the next step on ${HOST}"
+  fi
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     moved=$(get_moved_option '')
@@ -1738,7 +2006,7 @@ finish() {
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
     if [[ -n "${REGISTERED_HOSTS:-}" ]]; then repairs=$(get_repair_plans) || repairs='null'; fi
     statuses=$(sed -n 's/^Statuses: //p' /dev/fd/8 | tail -n 1)
-    jq --argjson databases "${statuses:-null}" --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
+    jq --argjson databases "${statuses:-null}" --arg plan "${CLUSTER}-${RECOVERY_HOST}" --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
       --arg script "${next_script}" --arg next_host "${next_host}" --arg address "${ADDRESSES_OF["${next_host}"]%% *}" \
       '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional, left: ($left / "\n"),
         next: (if $script == "" then null else {$script, host: $next_host, $address} end),
@@ -1774,7 +2042,7 @@ list_finished_phases() {
   local role phase=0
   if ! is_restoring; then return 0; fi
   for role in prepare restore rewrite; do
-    if has_any_file "${RUN_DIR}"/*-"${role}"-on-*.done; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
+    if has_finished_job "${RUN_DIR}" "${role}"; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
   done
 }
 
@@ -1804,6 +2072,7 @@ list_unfinished_tasks() {
   done
   awaited=$(list_unreplaced_hosts)
   for host in ${awaited}; do echo "replacing ${host}"; done
+  for host in ${SERVERS_TO_SET_UP}; do echo "setting up ${host}"; done
   for host in ${WAITING_CLIENTS}; do echo "checking the instances on ${host}"; done
   for scope in ${HELD_SCOPES}; do echo "giving ${scope} a primary"; done
   if is_script_pending re-add; then echo 'updating the databases'; fi
@@ -1815,24 +2084,29 @@ list_unfinished_tasks() {
   fi
 }
 
-# Dry-runs a script for --status, and returns its exit status. Of the script's output, only errors and the results of
-# verification are shown.
+# Dry-runs a script for --status, and returns its exit status. Of the script's output, only errors, the results of
+# verification and the state of held nodes are shown.
 dry_run_script_quietly() {
   local script="$1" role="$2" flags="$3"
-  local output verdict label='ERROR' status=0
+  local output errors error verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
   output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
+  errors=$(read_summary Error) || abort
   # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_script_failure reports.
-  if ! is_one_of "${status}" 0 3 130 137 143 && ! is_die_exit_status "${status}" && [[ "${output}" != *'  ERROR: '* ]]; then
+  if ! is_one_of "${status}" 0 3 130 137 143 && ! is_die_exit_status "${status}" && [[ -z "${errors}" ]]; then
     die 75 "could not check ${script} (status ${status}), so the next step is not known" 'run this script again'
   fi
   verdict=$(read_summary Databases) || abort
   if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* || "${HAS_CREDENTIALS}" == 'no' ]]; then
     label='Found' # for --status, a refusal, a database problem or a waiting new machine is a result, not an error
   fi
-  if [[ "${output}" =~ \ \ Fix:\ ([^$'\n']*)$ ]]; then REMEDY="${BASH_REMATCH[1]//this script/recover.sh}"; fi
-  if [[ "${role}" != 'verify' ]]; then output=$(sed -n '/  ERROR: /p' <<<"${output}") || abort; fi
-  sed -E "s/  ERROR: /  ${label}: /; /^\$|  (Part: |Fix: |Already done\$)|: dry run\$/d" <<<"${output}" >&3 || abort
+  if ! is_one_of "${status}" 0 3; then REMEDY=$(read_summary Remedy | sed -n '$s/this script/recover.sh/g; $p') || abort; fi
+  if is_one_of "${role}" verify promote; then
+    sed -E '/^$|  (Part: |ERROR: |Fix: |Already done$)|: dry run$/d' <<<"${output}" >&3 || abort
+  fi
+  while IFS= read -r error; do
+    if [[ -n "${error}" ]]; then info "${label}: ${error}"; fi
+  done <<<"${errors}"
   return "${status}"
 }
 
@@ -1860,7 +2134,8 @@ can_skip_dry_run() {
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
 # own version of these functions, and a script has only one, so later subjects need not tell them apart.
 #
-# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES,
+#   PLAN, PREPARE_SCRIPT, RECOVERY_API, RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
 
 # == bundle.sh
 
@@ -1870,6 +2145,7 @@ initialize_from_bundle() {
   parse_options "$@"
   printf -v command_line ' %q' "$0" "$@"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  find_terminal_relay
   require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
@@ -1889,37 +2165,25 @@ initialize_from_bundle() {
 report_missing_scripts() {
   local missing
   load_bundle_contents
-  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  missing=$(list_missing_files | grep '\.sh$') || return 0
   warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
 }
 
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT, and INCLUDED_HOSTS
-# (the hosts that have a script in this copy). Each script's host comes from plan.json, because a file name is ambiguous
-# if a host ID contains "-on-".
+# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT (for the scripts in the
+# hosts' folders), and INCLUDED_HOSTS (the hosts that have a script in this copy).
 load_bundle_contents() {
-  local plan scripts host path
+  local path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
   mapfile -t LISTED_FILES <SHA256SUMS
   LISTED_FILES=("${LISTED_FILES[@]#*  }")
-  for plan in plan.json */plan.json; do
-    if [[ ! -f "${plan}" ]]; then continue; fi
-    scripts=$(list_planned_scripts "${plan}")
-    while read -r host path && [[ -n "${path}" ]]; do
-      path="${plan%plan.json}${path}"
-      HOST_OF_SCRIPT["${path}"]="${host}"
-      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done <<<"${scripts}"
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ ! "${path}" =~ ^([a-z0-9-]+)/[1-8]-[a-z-]+\.sh$ ]]; then continue; fi
+    HOST_OF_SCRIPT["${path}"]="${BASH_REMATCH[1]}"
+    if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${BASH_REMATCH[1]}"]=1; fi
   done
-}
-
-# Prints HOST PATH for each script of a plan. A reviewer may not have jq, so awk relies on how the compiler indents the
-# JSON.
-list_planned_scripts() {
-  local plan="$1"
-  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
 }
 
 # Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
@@ -1942,16 +2206,13 @@ is_per_host_archive() {
 # omits.
 list_missing_files() {
   local path
-  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
   for path in "${LISTED_FILES[@]}"; do
     if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
     if [[ -e "${path}" || -L "${path}" ]]; then
       echo "${path}"
     elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
       is_host_omitted_from_bundle "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
-    elif [[ "${path}" =~ ${document} ]]; then
-      is_host_omitted_from_bundle "${BASH_REMATCH[1]}" || echo "${path}"
-    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+    elif [[ "${path}" != 'AUDIT.html' ]] || ! is_per_host_archive; then
       echo "${path}"
     fi
   done
@@ -1961,7 +2222,7 @@ list_missing_files() {
 # A host may come back at a different address from the one in the inventory. The variables that contain addresses are
 # rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
-# Sets: FORMER_ADDRESS_OF, NEXT, SAVED_ADDRESS_CHANGES
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == new-addresses.sh
@@ -2029,11 +2290,10 @@ set_host_address() {
     if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
   done
   if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
   for name in "${names[@]}"; do
     if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
   done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
   FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
@@ -2069,25 +2329,16 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
 list_address_changes() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
   done | sort
-}
-
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
 }
 
 # ==== 4. Service ======================================================================================================
@@ -2111,6 +2362,7 @@ identify_local_host() {
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
+    look_up_host "${ADDRESSES_OF["${HOSTS[0]}"]%% *}" >/dev/null # the cause may be that no name server answers
     translation=$(print_nat_advice ADDRESS)
     die 78 'this machine has an address that matches no host in this bundle' \
       "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
@@ -2212,11 +2464,246 @@ print_nat_advice() {
 
 # ==== 4. Service ======================================================================================================
 
+# == hosts.sh
+# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
+# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
+# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+
+# Takes the recovery host from --recovery-host, or else from the inventory, or else from the argument.
+select_recovery_host() {
+  local host="${1:-}"
+  if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
+  host="${OPTIONS['--recovery-host']:-${host}}"
+  if [[ -z "${host}" ]]; then
+    die 64 'this script has to be told the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+  fi
+  require_possible_recovery_host "${host}"
+  use_recovery_host "${host}"
+}
+
+require_possible_recovery_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${SERVERS[@]}"; then
+    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
+  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
+    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  fi
+}
+
+# shellcheck disable=SC2034  # no script reads all of these
+use_recovery_host() {
+  local address
+  RECOVERY_HOST="$1"
+  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
+  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
+  address="${RECOVERY_API#*://}"
+  RECOVERY_MANAGER="${address%:*}:2377"
+  set_rejoin_advice "${HOST}"
+}
+
+# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
+# shellcheck disable=SC2034  # only some scripts read it
+set_rejoin_advice() {
+  local host="$1"
+  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+}
+
+# ==== 20. Interview ===================================================================================================
+# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
+# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
+#
+# Sets: ANSWERS, OPTIONS
+
+# == questions.sh
+
+# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
+is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+
+is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
+
+# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
+# answer, because the earlier answers may no longer be true by then.
+ask() {
+  local question="$1" default="${2:-}"
+  local typed
+  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
+    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
+  printf '%s\n' "${typed:-${default}}"
+}
+
+# Asks until the answer is one of the choices.
+ask_to_choose() {
+  local question="$1" default="$2" choices=("${@:3}")
+  local typed listed
+  printf -v listed ', %s' "${choices[@]}"
+  while true; do
+    typed=$(ask "${question}" "${default}")
+    if is_one_of "${typed}" "${choices[@]}"; then break; fi
+    info "Type one of: ${listed#, }"
+  done
+  printf '%s\n' "${typed}"
+}
+
+# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
+ask_for_file() (
+  local question="$1" default="$2" directory="$3"
+  local path
+  cd -- "${directory}" || return
+  while true; do
+    path=$(ask "${question}" "${default}")
+    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
+      info 'That is a key, not a path, and it is now on your screen. To paste a key without showing it, press Enter first.'
+      continue
+    fi
+    path="${path/#\~\///root/}"
+    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
+    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
+    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then break; fi
+    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
+  done
+  printf '%s\n' "${path}"
+)
+
+# Prints the other hosts that accept no connection.
+list_unreachable_hosts() {
+  local host listening
+  listening=$(get_listening_endpoints 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
+    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
+  done
+}
+
+# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
+# that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
+# The inventory describes a loss of quorum, so it does not apply to such a cluster.
+ask_about_lost_hosts() {
+  local silent="$1" reattachable="$2" voters="${3:-}"
+  local host fate earlier groups group hosts answers answer
+  local -a open=() questions
+  for host in ${silent}; do
+    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+  done
+  if ((${#open[@]} == 0)); then return 0; fi
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
+  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
+  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
+  info '  retire     it stays off for good, and no machine replaces it'
+  if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
+  earlier=$(format_lost_host_decisions)
+  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
+  groups=$(group_hosts_by_zone "${open[*]}")
+  mapfile -t questions <<<"${groups}"
+  if ((${#questions[@]} < ${#open[@]})); then
+    info 'One answer covers a whole zone. Add HOST=ANSWER for each exception, as in: return HOST=replace'
+  fi
+  for group in "${questions[@]}"; do
+    hosts="${group#* }"
+    if [[ "${hosts}" == *' '* ]]; then
+      answers=$(ask_about_lost_zone "${group%% *}" "${hosts}" "${reattachable}")
+    else
+      answers=$(ask_about_lost_host "${hosts}" "${reattachable}")
+    fi
+    for answer in ${answers}; do
+      host="${answer%=*}" fate="${answer#*=}"
+      if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+    done
+  done
+}
+
+# Asks until the answer is valid, and prints HOST=FATE.
+ask_about_lost_host() {
+  local host="$1" reattachable="$2"
+  local fate
+  local -a fates=(return replace retire)
+  if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
+  fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
+  echo "${host}=${fate}"
+}
+
+# Asks whether a network partition can be ruled out. Only a typed no rules it out, even if an earlier run got that answer,
+# because the other servers may have run since then.
+ask_about_partition() {
+  local typed flag='--hold-promotions'
+  info "Could the other servers have kept running after ${HOST} lost contact with them?"
+  info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
+  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
+  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
+  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  if [[ "${typed}" == 'no' ]]; then flag='--no-partition'; fi
+  OPTIONS["${flag}"]='yes' ANSWERS["${flag}"]=''
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+#
+# Sets: LOST_HOST_ACTION_OF, PLAN, RUN_DIR
+# State in $RUN_DIR: fates, restore-plan.json
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == restore-plan.sh
+# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+
+# Requires that --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
+require_place_for_plan() {
+  local file="${OPTIONS['--save-plan']:-}"
+  if [[ -z "${file}" ]]; then
+    return 0
+  elif [[ ! -e "${file}" ]]; then
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
+  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '^ *"format": "restore-plan/1",' -- "${file}"; }; then
+    die 64 "${file} exists, and is not a restore plan" 'name another file'
+  fi
+}
+
+save_restore_plan() {
+  local plan="$1"
+  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
+}
+
+# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+read_stored_plan() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
+# plan, and recorded that in the file `current`.
+is_restored_data_current() {
+  local rule
+  rule=$(read_stored_plan .promotion.rule) || abort
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+}
+
+# ==== 4. Service ======================================================================================================
+
 # == credentials.sh
 
 # Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
 # fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+require_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
@@ -2224,8 +2711,7 @@ describe_damaged_credentials() {
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
     if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "${damaged}"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
@@ -2286,6 +2772,64 @@ get_known_voters() {
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
+#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
 }
 
 # == api.sh
@@ -2459,110 +3003,6 @@ probe_swarm_leader() {
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
-# ==== 20. Interview ===================================================================================================
-# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
-# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
-#
-# Sets: ANSWERS, OPTIONS
-
-# == questions.sh
-
-# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
-is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
-
-is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
-
-# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
-# answer, because the earlier answers may no longer be true by then.
-ask() {
-  local question="$1" default="${2:-}"
-  local typed
-  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
-    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
-  printf '%s\n' "${typed:-${default}}"
-}
-
-# Asks until the answer is one of the choices.
-ask_to_choose() {
-  local question="$1" default="$2" choices=("${@:3}")
-  local typed listed
-  printf -v listed ', %s' "${choices[@]}"
-  while true; do
-    typed=$(ask "${question}" "${default}")
-    if is_one_of "${typed}" "${choices[@]}"; then break; fi
-    info "Type one of: ${listed#, }"
-  done
-  printf '%s\n' "${typed}"
-}
-
-# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
-ask_for_file() (
-  local question="$1" default="$2" directory="$3"
-  local path
-  cd -- "${directory}" || return
-  while true; do
-    path=$(ask "${question}" "${default}")
-    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
-      info 'That is a key, not a path, and it is now on your screen. To paste a key without showing it, press Enter first.'
-      continue
-    fi
-    path="${path/#\~\///root/}"
-    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
-    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
-    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then break; fi
-    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
-  done
-  printf '%s\n' "${path}"
-)
-
-# Prints the other hosts that accept no connection.
-list_unreachable_hosts() {
-  local host listening
-  listening=$(get_listening_endpoints 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
-  for host in "${HOSTS[@]}"; do
-    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
-    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
-  done
-}
-
-# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
-# that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
-# The inventory describes a loss of quorum, so it does not apply to such a cluster.
-ask_about_lost_hosts() {
-  local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate earlier
-  local -a open=() fates
-  for host in ${silent}; do
-    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
-  done
-  if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
-  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
-  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
-  info '  retire     it stays off for good, and no machine replaces it'
-  if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
-  earlier=$(format_lost_host_decisions)
-  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
-  for host in "${open[@]}"; do
-    fates=(return replace retire)
-    if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
-    if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
-  done
-}
-
-ask_about_partition() {
-  local confirmed="${1:-}"
-  local typed
-  info "Could the other servers have kept running after ${HOST} lost contact with them?"
-  info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
-  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
-  if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
-  typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
-  if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
-}
-
 # ==== 10. Databases ===================================================================================================
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
@@ -2592,7 +3032,8 @@ read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
-    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
@@ -2610,12 +3051,21 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 # report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
@@ -2657,7 +3107,8 @@ jq_decode_records() {
       patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
@@ -2668,7 +3119,7 @@ jq_decode_records() {
 # == summarize-records.jq
 
 # Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
-# seven fields, separated by semicolons:
+# eight fields, separated by semicolons:
 #   1   the client hosts that have a quarantined instance
 #   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored
@@ -2676,6 +3127,7 @@ jq_decode_records() {
 #   5   whether earlier removals have left work for the re-add script: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the incident record, which says how far that recovery has come
+#   8   HOST=STATE for each server that has been set up: see save_set_up_state
 jq_summarize_records() {
   jq '
     def has_registered: any(.[]; IN($registered / "\n" | .[]));
@@ -2686,17 +3138,11 @@ jq_summarize_records() {
       # Whether the re-add script has work. A deleted database counts as "maybe", because its spec is kept in etcd in
       # case the operator wants to restore the database later.
       [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
-      [.recovery], [.incident]]
+      [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
     | map(join(" ")) | join(";")' "$@"
 }
 
 # ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-#
-# Sets: LOST_HOST_ACTION_OF, PLAN, RUN_DIR
-# State in $RUN_DIR: fates
-# State in plan-recovery/, on disk or in etcd: incident
 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
@@ -2708,12 +3154,13 @@ has_marker_file() {
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
-# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
 # PLAN_FAMILY, a digest that each new recovery ID contains.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
 # Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
@@ -2747,12 +3194,31 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
 # Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
 get_host_of_recovery() {
   local without_cluster="${1#"${CLUSTER}-"}"
   printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == set-up.sh
+# Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
+#
+# Problem: those are files on the server, so a replacement lacks them, and no other host can see that.
+# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run there, and `removed`
+# after its --remove. Removing the host turns `installed` into `pending`, until that script succeeds on the new machine.
+# Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
+
+has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
+
+# Succeeds if this server is meant to be set up, and is not. The argument is the value of its key. A recovery host that
+# has restored a backup on a new machine was never removed, so its key still says `installed`.
+is_set_up_due() {
+  local state="$1"
+  [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
 
 # ==== 6. Quorum =======================================================================================================
@@ -2814,6 +3280,26 @@ probe_quorum_of_running_voters() {
 # is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
 # stage. The file names of earlier releases are recognized too.
 
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
 # Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
 # furthest stage that the recovery has reached:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
@@ -2826,7 +3312,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -e "${directory}/superseded" ]]; then
     echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
     echo rolled-back
   elif [[ -e "${directory}/undone" ]]; then
     echo rolling-back
@@ -2841,17 +3327,19 @@ get_recovery_state() {
 #   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
     echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
     echo rejoined
   elif [[ -e "${directory}/cleared" ]]; then
     echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
     echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
     echo begun
   else
     echo none
@@ -2902,7 +3390,7 @@ probe_service_start() {
   elif replicas=$(probe_replicas "${service}"); then
     if ((replicas > 0)); then state='starting'; fi
   elif [[ -e /run/docker.pid ]]; then
-    docker_start=$(stat -c %Y /run/docker.pid) && now=$(date +%s) || return
+    docker_start=$(get_modification_time /run/docker.pid) && now=$(date +%s) || return
     if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
   fi
   echo "${state}"
@@ -2952,8 +3440,13 @@ load_lost_host_decisions() {
 save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
-  log "Decisions: ${entries:-none}"
-  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else save_lost_host_decisions_to_etcd; fi
+  record_event decisions hosts="${entries}"
+  if is_restoring; then
+    run write_file "${RUN_DIR}/fates" <<<"${entries}"
+  else
+    # When: etcd has been restored
+    save_lost_host_decisions_to_etcd
+  fi
 }
 
 save_lost_host_decisions_to_etcd() {
@@ -2981,6 +3474,19 @@ add_lost_hosts_from_options() {
   unset 'LOST_HOST_ACTION_OF[${HOST}]'
 }
 
+# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
+# come back after all, or once a replacement with the same name has joined.
+forget_lost_host_decision() {
+  local host="$1"
+  local record=''
+  if ! is_restoring; then record=$(get_recovery_status_from_etcd); fi
+  load_lost_host_decisions "${record}"
+  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'LOST_HOST_ACTION_OF[${host}]'
+  # Rarely: the host had been given up
+  save_lost_host_decisions
+}
+
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
 is_restoring() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
@@ -3006,7 +3512,89 @@ probe_remote_service() {
   fi
 }
 
+# == zones.sh
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
+# bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
+
+# Prints one line for each zone that has several of the given hosts: ZONE HOST HOST... Every other host gets a line of
+# its own, HOST HOST. No zone is named like a host. Without plan.json, no host has a zone.
+group_hosts_by_zone() {
+  local hosts="$1"
+  local plan="${SELF%/*}/plan.json"
+  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
+  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
+}
+
+# == group-by-zone.jq
+
+# Reads a plan, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups are
+# in the order of their first hosts.
+jq_group_by_zone() {
+  jq '
+    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
+    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
+    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
+}
+
 # ==== 20. Interview ===================================================================================================
+
+# == zones.sh
+# Asks once about all lost hosts of a zone. The answer is one word for the zone, such as `return`, and HOST=WORD for each
+# host that is an exception.
+
+# Asks until the answer is valid. Prints HOST=FATE for each host.
+ask_about_lost_zone() {
+  local zone="$1" hosts="$2" reattachable="$3"
+  local default typed fates
+  default=$(format_zone_decisions "${hosts}")
+  while true; do
+    typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
+    fates=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
+    if [[ -n "${fates}" ]]; then break; fi
+    info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
+  done
+  echo "${fates}"
+}
+
+# Prints the answer that keeps the earlier decisions about these hosts.
+format_zone_decisions() {
+  local hosts="$1"
+  local host fate usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
+  for host in ${hosts}; do
+    if [[ "${LOST_HOST_ACTION_OF["${host}"]:-return}" != "${usual}" ]]; then usual='return'; fi
+  done
+  for host in ${hosts}; do
+    fate="${LOST_HOST_ACTION_OF["${host}"]:-return}"
+    if [[ "${fate}" != "${usual}" ]]; then exceptions+=" ${host}=${fate}"; fi
+  done
+  echo "${usual}${exceptions}"
+}
+
+# Prints HOST=FATE for each host, or nothing if the answer is not valid. If the answer has only exceptions, the other
+# hosts keep their earlier decisions. Only a single server can be reattached, so that word is valid only in an exception.
+parse_zone_answer() {
+  local typed="$1" hosts="$2" reattachable="$3"
+  local word host fate usual=''
+  local -a words
+  local -A exception_of=()
+  read -ra words <<<"${typed//,/ }"
+  for word in "${words[@]}"; do
+    host="${word%%=*}" fate="${word#*=}"
+    if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
+      usual="${word}"
+    elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
+      return 0
+    elif is_one_of "${fate}" return replace retire \
+      || { [[ "${fate}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
+      exception_of["${host}"]="${fate}"
+    else
+      return 0
+    fi
+  done
+  for host in ${hosts}; do
+    echo "${host}=${exception_of["${host}"]:-${usual:-${LOST_HOST_ACTION_OF["${host}"]:-return}}}"
+  done
+}
 
 # == answers.sh
 # An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
@@ -3023,7 +3611,7 @@ record_answer() {
 show_equivalent_command() {
   local words=("$@")
   local flag command
-  for flag in --fenced --hold-promotions --from --identity --replace --retire --return --reattach; do
+  for flag in --fenced --no-partition --hold-promotions --from --identity --replace --retire --return --reattach; do
     if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
   done
   if ((${#words[@]} == $#)); then return 0; fi
@@ -3057,6 +3645,40 @@ read_age_private_key() {
   else
     die 64 "key file ${identity} not found" \
       'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+save_recovery_status_to_etcd() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# Succeeds if no host has been restored, removed or added since the last verification.
+is_verified() {
+  local record="$1"
+  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
+# commas. The argument is the value of the etcd key plan-recovery/incident.
+get_databases_awaiting_decision() {
+  local record="$1"
+  if [[ "${record}" == *' repair:'* ]]; then
+    record="${record#* repair:}"
+    echo "${record// repair:/, }"
   fi
 }
 
@@ -3102,6 +3724,36 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
+# ==== 6. Quorum =======================================================================================================
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, which this host's etcd data knows nothing about.
+
+# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
+# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
+# `HOST unknown` for each that accepts connections but does not answer.
+probe_old_cluster() {
+  local voters="$1" seconds="$2"
+  local host outsiders=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
+  done
+  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+}
+
+probe_server_outside_cluster() {
+  local seconds="$1" host="$2"
+  local state voters
+  state=$(probe_server "${host}" "${seconds}") || return
+  if ! is_one_of "${state}" serving unknown; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
+  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+}
+
+# Prints the servers that run the old cluster, separated by spaces.
+list_old_cluster_hosts() { probe_old_cluster "$1" "$2" | sed -n 's/ serving$//p' | paste -sd ' '; }
+
 # ==== 3. Cluster ======================================================================================================
 
 # == voters.sh
@@ -3114,38 +3766,6 @@ list_voting_members() {
     | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
     || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
   echo "${voters}"
-}
-
-# ==== 5. State ========================================================================================================
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` still needs a decision from the operator
-
-save_recovery_status_to_etcd() {
-  local record="$1"
-  # Change: etcdctl put plan-recovery/incident ...
-  run etcdctl_timed put plan-recovery/incident "${record}"
-}
-
-# Succeeds if no host has been restored, removed or added since the last verification.
-is_verified() {
-  local record="$1"
-  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-# Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
-# commas. The argument is the value of the etcd key plan-recovery/incident.
-get_databases_awaiting_decision() {
-  local record="$1"
-  if [[ "${record}" == *' repair:'* ]]; then
-    record="${record#* repair:}"
-    echo "${record// repair:/, }"
-  fi
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -3167,7 +3787,7 @@ get_databases_awaiting_decision() {
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_pending_promotions() {
   local records="$1"
-  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V
 }
 
 # == promotion-hold.sh
@@ -3294,88 +3914,287 @@ jq_list_dropped_directories() {
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_file_system_responding() {
   local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
 } >/dev/null 2>&1
 
 # ==== 6. Quorum =======================================================================================================
 
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
+# == fencing.sh
+# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
 # Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
+# Several servers in one zone are confirmed together, by the name of that zone.
 confirm_fencing() {
   local servers="$1" retry="$2"
-  local host machine question
+  local groups group name host machines verb pronoun question
+  local -a questions
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  for host in ${servers}; do
-    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
-      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
+  groups=$(group_hosts_by_zone "${servers}")
+  mapfile -t questions <<<"${groups}"
+  for group in "${questions[@]}"; do
+    name="${group%% *}" machines='' verb='Is' pronoun='it'
+    for host in ${group#* }; do
+      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
+      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    done
+    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
+    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
+      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
     fi
   done
 }
 
-# ==== 2. Addresses ====================================================================================================
+# ==== 21. Check =======================================================================================================
+# Turns what the check has observed into the restore plan. Bash only collects facts. One jq program, which reads nothing
+# else, derives every decision from them, and the screen that the operator confirms shows that plan.
 
-# == changes.sh
+# == plan.sh
 
-# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
-# in. If the command of a step is given, prints only the changes of that step.
-show_planned_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_changes_from_script_header "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_any_address_changed; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_dry_run_detail "    ${change}"
-  done <<<"${listing}"
+# Reads the facts, and prints the restore plan. Its checksum shows later that it has not been damaged or edited.
+derive_restore_plan() {
+  local plan checksum
+  plan=$(jq_plan_restore -cS)
+  checksum=$(sha256sum <<<"${plan}")
+  jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the changes that a script's header comment lists, for one step or for all steps. The list for all steps also
-# says under which conditions each step runs. The list for one step omits those conditions, because a dry run shows a
-# step only when they are met.
-get_changes_from_script_header() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
+# Prints the effects of the plan in a file, as lines for announce_planned_effects.
+list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
-# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
-# yet is left as it is. The text is never run as shell code.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
+describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
+
+# == plan-restore.jq
+
+# Reads the facts, and prints the restore plan without its checksum.
+jq_plan_restore() {
+  jq '
+    # Decides the rule by which phase 3 treats each database node with replicas.
+    #
+    # The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
+    # discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
+    # partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
+    # exactly like a plain power failure, so only the operator can rule it out. That never overrides evidence.
+
+    def own: .host as $host | .servers[] | select(.id == $host);
+    def other_servers: .host as $host | .servers[] | select(.id != $host);
+    def has_mark($mark): any(.marks[]; . == $mark);
+    def own_revision: own.revision // .data.fileRevision;
+    def survivors: [other_servers | select(.state == "running" or has_mark("stopped")).id];
+    def running_clients: [.clients[] | select(.state == "running").id];
+
+    # What is restored. The inventory may name a snapshot, which is used if it is newer than the data here.
+    def restore_source:
+      if .source != "local" then .source
+      elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
+      else "own" end;
+
+    # The revision at which etcd here lost its leader, or null if it may have missed something before that. A member
+    # which reports that it has no leader has been running since it last had one, because a member that restarts
+    # without quorum serves no clients. Phase 1 stops etcd, so a later check inherits the result, as long as the
+    # revision has not grown.
+    def leaderless_revision:
+      .earlier.promotion.currentRevision as $earlier
+      | if .source == "local" and (own | .reportsNoLeader and (has_mark("moved") | not)) then own.revision
+        elif $earlier != null and (.source == "restored" or (own_revision | . != null and . <= $earlier)) then $earlier
+        else null end;
+
+    def could_absent_servers_elect_leader:
+      (if own.voters == [] then [.servers[].id] else own.voters end) as $voters
+      | ($voters - [.host, (.servers[] | select(.state == "running").id)] | length) * 2 > ($voters | length);
+
+    # A request to hold lasts for the whole recovery, once that has begun.
+    def is_hold_requested:
+      .options["--hold-promotions"] or (.earlier.wasHoldRequested and .progress.state != "none");
+
+    # Why the data may have missed a failover, or null.
+    def reason_to_hold:
+      leaderless_revision as $revision
+      | if restore_source | IN("backup", "freshest") then "backup"
+        elif is_hold_requested then "requested"
+        elif $revision == null and own.reportsNoLeader and own.revision == null then "unread"
+        elif $revision == null then "restarted"
+        elif .leaderSeenAt != null and $revision <= .leaderSeenAt then "leader-seen"
+        elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
+        else null end;
+
+    # A client host counts as lost without fencing, because Patroni demotes a primary with replicas when it loses
+    # contact with etcd. One that answers, although its Control Plane does not, may have rebooted: it is in no list.
+    def promotion:
+      reason_to_hold as $reason
+      | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
+        else {rule: "keep-primaries", $reason, currentRevision: leaderless_revision,
+          runningHosts: ([.host] + survivors + running_clients),
+          lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
+    # The part of a restore plan that depends on what happens to the Swarm.
+
+    def restarts_instances: .orchestrator.action | IN("revive", "replace");
+    def keeps_instances_running: .orchestrator.action == "keep";
+    def client_restart_kind: "restarts-in-phase-4";
+
+    def orchestrator_steps:
+      .orchestrator.action as $action
+      | {"stage-data": (.source != "restored"),
+        "keep-swarm": ($action == "keep"),
+        "revive-swarm": ($action == "revive"),
+        "leave-swarm": ($action == "replace"),
+        "create-swarm": ($action | IN("replace", "create"))};
+
+    def orchestrator_effects:
+      .host as $host | .orchestrator.action as $action
+      | {subject: "Swarm"} + if $action == "revive" then
+          {kind: "is-revived", $host, text: "is revived, which restarts every container on \($host)"},
+          {kind: "restarts-workers", text: "also restarts the containers of any worker that takes over 30 s to reconnect"}
+        elif $action == "keep" then {kind: "has-leader", text: "has a leader, so no database container restarts"}
+        else {kind: "is-created", $host,
+          text: "is created anew on \($host). Every other host has to join it, which restarts its containers"} end;
+
+    def irreversible_orchestrator_effects:
+      select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
+    # Lists what a plan does to the data, each host and each database node. An effect has a subject, a
+    # kind, and the fields of that kind.
+    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
+    # applies the same rule, and jq_decide_hold later chooses the instance to promote.
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    # Reads a node, and prints an effect.
+    def forecast_node($facts; $promotion; $running; $destroyed):
+      . as {$scope, $leader, $isPaused} | .instances
+      | map(.host) as $hosts | ($hosts - $running) as $down | ($hosts - $down) as $up | ($down - $destroyed) as $awaited
+      | (map(select(.id == $leader))[0].host) as $primary
+      | ($facts | restarts_instances) as $restarts
+      | def keep($host): {kind: "keeps-primary", $host, restarting: [$up[] | select($restarts and . == $facts.host)]};
+        def promote($kind): {$kind, hosts: $up, without: ($down | unique_names)};
+      {subject: $scope} + if $up == [] and $awaited == [] then {kind: "is-lost", hosts: ($down | unique_names)}
+        elif $up == [] then {kind: "waits", hosts: ($awaited | unique_names)}
+        elif length == 1 then keep($up[0])
+        elif $promotion.rule == "keep-primaries" and IN($primary; $up[]) then keep($primary)
+        elif $isPaused then {kind: "is-paused"}
+        elif $awaited == [] then promote("is-promoted")
+        elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
+          promote("is-promoted-if-caught-up")
+        # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
+        elif $awaited - [$facts.servers[].id] == $awaited then
+          {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
+        else {kind: "is-held", hosts: ($awaited | unique_names)} end;
+
+    def data_effects:
+      restore_source as $source | own_revision as $revision
+      | ({subject: "etcd"}
+        + if $source == "restored" then {kind: "already-restored"} + (.earlier.restored | {file: .source, revision})
+          elif $source != "own" then {kind: "from-\($source)"} + (.backup | {file, revision})
+          elif $revision != null then {kind: "from-own-data", $revision}
+          elif own.state == "running" then {kind: "from-unread-data"}
+          else {kind: "from-doubtful-data"} end),
+      (select($source == "backup" and ($revision // 0) > .backup.revision)
+        | {subject: .host, kind: "has-newer-data", $revision});
+
+    def age_effect:
+      (if restore_source | IN("backup", "freshest") then .backup.created else .databases.writtenAt end) as $written
+      | {subject: "etcd", kind: "data-age", seconds: (if $written == null then null else .time - $written end)};
+
+    def node_effects($promotion; $destroyed):
+      . as $facts
+      | (survivors + running_clients + [select(.data.isNewMachine | not).host]) as $running
+      | if .databases == null then {subject: "databases", kind: ("are-unknown", "may-be-promoted")}
+        else .databases.nodes[] | forecast_node($facts; $promotion; $running; $destroyed) end;
+
+    def effects($promotion):
+      (.destroyedHosts + (.decisions | keys)) as $destroyed | survivors as $survivors
+      | data_effects,
+        (other_servers.id as $id | {subject: $id, kind: (if IN($id; $survivors[]) then "rejoins-later"
+          elif IN($id; $destroyed[]) then "server-is-lost" else "stays-off" end)}),
+        age_effect, node_effects($promotion; $destroyed), orchestrator_effects,
+        (.clients[].id as $id | {subject: $id, kind: (if IN($id; $destroyed[]) then "client-is-lost"
+          else client_restart_kind end)});
+    # Words each effect of a restore plan for the operator. Nothing is decided from these sentences.
+    def names: join(", ");
+    def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+    def describe_promotion($condition):
+      "gets a primary on \(.hosts | join(" or "))\($condition)"
+      + if .without == [] then "" else ", without the commits that only \(.without | names) has" end;
+
+    def describe_effect:
+      if .kind == "already-restored" then "starts from revision \(.revision), already restored from \(.file)"
+      elif .kind == "from-own-data" then "is restored from this host'\''s own data, at revision \(.revision)"
+      elif .kind == "from-unread-data" then "is restored from this host'\''s own data, whose revision could not be read from the running member"
+      elif .kind == "from-doubtful-data" then "may have DAMAGED data on this host. That data is used only if a copy of it passes the checks"
+      elif .kind == "from-backup" then "is restored from \(.file), at revision \(.revision). Later changes are lost"
+      elif .kind == "from-freshest" then "is restored from \(.file), at revision \(.revision), unless this host'\''s own data proves to be as new"
+      elif .kind == "has-newer-data" then "has NEWER data of its own, at revision \(.revision), which is set aside"
+      elif .kind == "data-age" then "age of that data: \(.seconds | age)"
+      elif .kind == "rejoins-later" then "is up. Its API stays down until it rejoins, which is a later step"
+      elif .kind == "server-is-lost" then "must stay off. Any change that only its etcd has is lost. Removing it is a later decision"
+      elif .kind == "stays-off" then "must stay off for now. Any change that only its etcd has is lost"
+      elif .kind == "client-is-lost" then "must stay off. Removing it is a later decision"
+      elif .kind == "restarts-in-phase-4" then "needs a restart of its Control Plane, which phase 4 does"
+      elif .kind == "restarts-later" then "needs a restart of its Control Plane, which is a later step"
+      elif .kind == "are-unknown" then "are not known until etcd is back. No node is dropped"
+      elif .kind == "may-be-promoted" then "may get a replica promoted, without the commits that only a lost primary has"
+      elif .kind == "keeps-primary" then "keeps its primary on \(.host)"
+        + if .restarting == [] then ""
+          elif .restarting[0] == .host then ", which restarts, and is down until etcd is back"
+          else ". Its replica on \(.restarting[0]) restarts" end
+      elif .kind == "is-lost" then "is down with \(.hosts | names). It is not dropped yet"
+      elif .kind == "waits" then "is down, and waits for \(.hosts | names)"
+      elif .kind == "is-paused" then "is read-only, because its Patroni is paused"
+      elif .kind == "is-promoted" then describe_promotion("")
+      elif .kind == "is-promoted-if-caught-up" then describe_promotion(" if that replica has caught up")
+      elif .kind == "is-promoted-if-running" then "gets a primary if Postgres is running on \(.hosts | names), and is otherwise read-only"
+      elif .kind == "is-held" then "is read-only until it can be compared with \(.hosts | names)"
+      else error("unknown effect \(.kind)") end;
+
+    # The servers that the operator has to confirm as powered off or isolated. A server whose Control Plane this
+    # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+    def servers_to_fence:
+      .host as $host
+      | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_mark("stopped") | not);
+      [.servers[] | select(has_mark("moving") or is_unaccounted_for).id]
+      + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
+
+    # An old auth token may still be in use wherever an instance or a client host has kept running.
+    def must_invalidate_tokens:
+      .tokenWindow == "always" or (.tokenWindow == "if-needed"
+        and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
+
+    # Phase 3 may already have trusted primaries that are now in doubt.
+    def must_repeat_phase_3($promotion):
+      .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
+
+    def steps($promotion):
+      restore_source as $source | (own | has_mark("moved")) as $has_moved
+      | {"save-snapshot": ($source | IN("own", "freshest")),
+        "take-backup": ($source | IN("backup", "freshest")),
+        "repeat-phase-3": must_repeat_phase_3($promotion)}
+      + orchestrator_steps
+      + {"stop-service": true,
+        "set-address": $has_moved,
+        "install-credentials": .backup.hasCredentials,
+        "swap-data": true,
+        "hold-promotions": true,
+        "move-instances": $has_moved,
+        "invalidate-tokens": must_invalidate_tokens,
+        "start-service": true}
+      | [to_entries[] | select(.value).key];
+
+    def is_promotion:
+      .kind | IN("may-be-promoted", "is-promoted", "is-promoted-if-caught-up", "is-promoted-if-running");
+
+    promotion as $promotion | [effects($promotion)] as $effects
+    | {format: "restore-plan/1", source: restore_source, $promotion, fence: servers_to_fence, survivors: survivors,
+      steps: steps($promotion),
+      effects: ($effects | map(.text = (.text // describe_effect))),
+      irreversible: [irreversible_orchestrator_effects,
+        {kind: "accepts-writes", text: "the restored cluster accepts writes, which a rollback would lose"},
+        (select(any($effects[]; is_promotion)) | {kind: "promotes", text: "promoting a replica"})],
+      # The answer matters only if some node may have replicas.
+      asksAboutPartition: ($promotion.reason == "partition"
+        and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
+      facts: .}' "$@"
 }
 
 # ==== 20. Interview ===================================================================================================
@@ -3383,7 +4202,7 @@ fill_in_variables() {
 # == format-consequences.jq
 
 # Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
-# a node, followed by what happens to it. If there are more than 14 rows, the rows with the same consequence are merged,
+# a node, the kind of effect, and its description. If there are more than 14 rows, the rows with the same consequence are merged,
 # unless $all is true.
 jq_format_consequences() {
   jq '
@@ -3391,7 +4210,7 @@ jq_format_consequences() {
     def abridge: if length == 1 then first
       elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
-    [inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
     | if $all or length <= 14 then .
       else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
     | (map(.subject | length) | max) as $width
@@ -3404,19 +4223,7 @@ jq_format_consequences() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
-
-# == consequences.sh
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
-
-# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
-# `show`, and --status omits them.
-print_dry_run_detail() {
-  local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
-}
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == data-directory.sh
 
@@ -3433,9 +4240,9 @@ has_any_file() {
 write_file() {
   local path="$1"
   cat >"${path}.new"
-  sync -- "${path}.new"
+  flush_to_disk "${path}.new"
   mv -T -- "${path}.new" "${path}"
-  sync -- "${path%/*}"
+  flush_to_disk "${path%/*}"
 }
 
 # Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
@@ -3445,6 +4252,44 @@ has_generated_config() {
   local file="${directory}/generated.config.json"
   [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
 }
+
+# == events.sh
+# Records what a script does as events, from which `plan record` builds the post-mortem.
+#
+# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
+# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+
+# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
+# start than the flush takes.
+record_event() {
+  local kind="$1" fields=("${@:2}")
+  local field value event="{\"event\":\"${kind}\""
+  for field in "${fields[@]}"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  record_events "${event}}"
+}
+
+# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
+# that is refused, records nothing.
+record_events() {
+  local events="$1"
+  local event
+  if [[ -n "${EVENT_QUEUE:-}" ]]; then
+    printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
+    return 0
+  fi
+  # The colon after the script's name tells an event from a message that happens to look like one.
+  while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
+  flush_to_disk "${LOG_FILE}" || true
+  # An error may quote the rows of a database, and more people can read syslog than this log.
+  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+} 2>/dev/null
 
 # == failures.sh
 # Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
@@ -3487,7 +4332,7 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Installs the error traps for a script that does not include runtime.sh. `die` exits with 70 in place of 1, so the exit
+# Installs the error traps for a script that does not include the runtime. `die` exits with 70 in place of 1, so the exit
 # trap turns 70 back into 1.
 install_error_traps() {
   set -E
@@ -3582,6 +4427,14 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+take_lock() {
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
 # == file-checks.sh
 # File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
 # program that could not perform the check.
@@ -3596,6 +4449,27 @@ verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+get_file_size() { describe_file %s "$1"; }
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { describe_file %Ts "$1"; }
+
+# Flushes the contents of files, or the entries of directories, so that they survive a power cut.
+flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
@@ -3660,18 +4534,52 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
-# and succeeds, because the outage may include the name server.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+  if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+  elif entries=$(call_resolver getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
   fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
 is_ip_address() {
@@ -3710,20 +4618,40 @@ get_route() {
   fi
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
-# because bash has no distinct exit status for a refused connection. Fails if the error is this machine's own, because
-# a server that is wrongly taken for silent could have quorum.
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
-  local error status=0
+  local ip_addresses ip_address state best='silent'
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
   if ((status == 0)); then
     echo open
   elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
     echo refused
-  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${endpoint%:*}" "${error##*: }"; }; then
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
     echo silent
   else
     printf '%s\n' "${error}" >&2
@@ -3731,9 +4659,8 @@ probe_port() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. An unknown name is an
-# "invalid argument". For an IPv4 address, "cannot assign" means that this machine has no free port. For an IPv6 address
-# or a name, it usually means that this machine has no IPv6.
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -3764,15 +4691,22 @@ print_endpoint_if_listening() {
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
-# hangs.
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
 http_request() {
-  local seconds="$1" first_option="$2" ca_file="${3:-}"
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
   # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
   # line, so this returns the status that older versions give it.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
-  with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
@@ -3794,9 +4728,8 @@ is_http_or_network_error() {
 # Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
 parse_options() {
   local flag
-  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="${current_name_of["${1:-none}"]:-$1}"
+    flag="$1"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
@@ -3819,8 +4752,8 @@ set_option() {
   local fix="use ${flag} ${placeholder}"
   if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
   case "${placeholder}" in
-    *FILE) # made absolute, because the script changes its working directory
-      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD}/${value}"; fi
+    *FILE | DIRECTORY) # made absolute, because the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD%/}/${value}"; fi
       ;;
     *,*) # a list, which may also be given by repeating the flag
       pattern='^[A-Za-z0-9._,-]+$'
@@ -3854,13 +4787,14 @@ list_given_options() {
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
+  if has_session_dropped; then return 0; fi
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
   notify_heartbeat output
 } 2>/dev/null
 
 log() {
   local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
 info() {
@@ -3910,20 +4844,31 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
 report_error() {
-  local problem="$1" fix="$2"
-  info "ERROR: ${problem//$'\n'/ }"
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
   info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }
 
 # == prompts.sh
 
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
-  local status=0
-  notify_heartbeat question
+  local question status=0
+  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  if [[ -n "${SHARED_SCRATCH:-}" ]]; then
+    exec {question}>"${SHARED_SCRATCH}/question"
+    echo "${BASHPID}" >&"${question}"
+    take_lock 10 "${question}" || return
+  fi
+  notify_heartbeat "question ${BASHPID}"
   read -rt 3600 "$@" || status=$?
   notify_heartbeat output
+  if [[ -n "${question:-}" ]]; then exec {question}>&-; fi
   return "${status}"
 }
 
@@ -3962,13 +4907,15 @@ ask_for_secret() {
 # Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
-  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
-  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
 }
 
@@ -3976,8 +4923,44 @@ add_sudo() {
 
 # Prints a pattern for the commands that manage services, which need root.
 get_service_command_pattern() {
-  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+find_terminal_relay() {
+  local pid="$$" own_terminal='' parent terminal
+  if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
+  while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
+    if ((terminal != ${own_terminal:=${terminal}})); then
+      export PLAN_TERMINAL_RELAY="${pid}"
+      return 0
+    fi
+    pid="${parent}"
+  done
+}
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
 
 # == time.sh
 # Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
@@ -3990,15 +4973,26 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
-  # exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
   if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
 }
@@ -4047,7 +5041,7 @@ use_bundled_tools() {
   architecture="${architecture/#aarch64/arm64}"
   expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
 
-  for folder in "${SELF%/*}"{,/..,/../..}; do
+  for folder in "${SELF%/*}"{,/..}; do
     if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
       continue
     fi
@@ -4065,7 +5059,7 @@ use_bundled_tools() {
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -4118,7 +5112,7 @@ require_no_busybox() {
   local busybox name path
   local -a applets=()
   busybox=$(type -P 'busybox') || return 0
-  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
     if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
   done
   if ((${#applets[@]} > 0)); then
@@ -4139,6 +5133,9 @@ FINISHED=()
 COMPLETED_STEPS=() # what this run has done, as phrases for the summary
 LEFT=() # the work that is left until the cluster is as redundant as before, for the summary
 POSTPONED=''
+IS_PLAN_SHOWN='no' # whether descriptor 7 has the restore plan that the operator has been shown
+TARGET='' # the host that the script that is being run acts on
+IS_SET_UP_TRIED='no'
 LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary file had when the latest script started
 ABSENT_VOTERS=''

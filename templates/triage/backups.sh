@@ -32,7 +32,7 @@ get_backup_kind() {
   local file="$1"
   local format size
   format=$(get_backup_format "${file}")
-  size=$(stat -L -c %s -- "${file}")
+  size=$(get_file_size "${file}")
   if [[ "${format}" == 'age' ]]; then
     echo encrypted
   elif [[ "${format}" != 'snapshot' ]]; then
@@ -48,7 +48,7 @@ check_backup_file() {
   local file="$1" number="$2"
   local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca
   printf 'path %s\n' "${file}"
-  stat -L -c $'bytes %s\nmodified %Y' -- "${file}"
+  describe_file 'bytes %s\nmodified %Ts' "${file}"
   kind=$(get_backup_kind "${file}")
   echo "kind ${kind}"
   if [[ "${kind}" == 'archive' ]] && manifest=$(tar -xOf "${file}" --occurrence manifest.json); then

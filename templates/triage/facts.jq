@@ -95,7 +95,7 @@ def read_certificates:
 def read_checks:
   [(keys[] | select(endswith(".claim")) | rtrimstr(".claim")) as $name
     | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
-       error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
+       error: .[$name + ".error"][0], fix: .[$name + ".fix"][0]}];
 
 # Finds bash errors in the output of the probes. Inside a condition, bash reports an error and carries on, so
 # the exit status of a probe does not reveal every crash.

@@ -68,7 +68,7 @@ collect_data_files() {
   flock --shared --nonblock --conflict-exit-code 75 "${database}" true || lock_status="$?"
   if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
   date -u -r "${database}" '+lastWrite %FT%TZ'
-  stat -L -c 'databaseBytes %s' "${database}"
+  describe_file 'databaseBytes %s' "${database}"
   if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # the name has the file's first raft index
     echo "logFiles ${#logs[@]}"
     echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
@@ -138,7 +138,7 @@ check_stopped_member() {
 require_space_for_copy() {
   local size free memory
   size=$(du -skL etcd | cut -f 1)
-  free=$(df -k --output=avail -- "${COPY_DIR}" | tail -n 1)
+  free=$(get_free_space "${COPY_DIR}")
   memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)
   if [[ "${COPY_DIR}" == /dev/shm/* ]] && ((memory < free)); then free="${memory}"; fi
   if ((free < size * 2 + 65536)); then

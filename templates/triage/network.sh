@@ -16,12 +16,13 @@ start_network_probes() {
 }
 
 # Prints the state of the port, and ends the probe unless the port is open. A closed port proves that the machine is up.
-# Each line overrides the one before, so a probe that is killed while it waits has reported the port as unreachable.
+# Each line overrides the one before, so a probe that is killed while it waits has reported the port as unreachable,
+# or as unknown if it may still have been looking up a name.
 require_open_port() {
-  local url="$1"
+  local url="$1" authority="${1#*://}"
   local port
   local -A in_report=([open]='open' [refused]='closed' [silent]='unreachable')
-  echo 'port unreachable'
+  if is_host_name "${authority%:*}"; then echo 'port null'; else echo 'port unreachable'; fi
   if ! port=$(probe_port "${url}" "${LIMIT}"); then
     echo 'port null'
     exit 1

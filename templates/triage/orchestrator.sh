@@ -93,6 +93,6 @@ has_start_guard_drop_in() {
 require_start_guard_installed() {
   if ! has_start_guard_drop_in "${SERVICE}"; then
     die 78 'the start guard is not installed, so servers may start with old data after a recovery' \
-      "power on returning servers one at a time; once the cluster is healthy, run install-timer-on-${HOST}.sh"
+      "power on returning servers one at a time; once the cluster is healthy, run set-up.sh --apply on ${HOST}"
   fi
 }

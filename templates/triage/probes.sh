@@ -22,7 +22,7 @@ make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 start_check() {
   local name="$1" claim="$2"
   printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
-  start_probe "${name}" "${@:3}"
+  ERROR_FILE="${SCRATCH}/probes/${name}.error" FIX_FILE="${SCRATCH}/probes/${name}.fix" start_probe "${name}" "${@:3}"
 }
 
 wait_for_probes() {

@@ -2,9 +2,9 @@
 
 # Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
 fetch_from_member() {
-  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
-    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
-}
+  http_request 2 --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
+    --http1.1 "$@"
+} 3>/dev/null
 
 # Prints healthy, no-leader, down (no TLS handshake) or unknown.
 probe_health() {

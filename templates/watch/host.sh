@@ -79,7 +79,7 @@ check_api_certificates() {
   fi
   row=$(get_local_endpoint)
   read -r _ _ _ _ url _ <<<"${row}"
-  handshake=$(timeout 3 openssl s_client -connect "${url#https://}" -cert "${certificate}" -key "${key}" \
+  handshake=$(with_timeout 10 openssl s_client -connect "${url#https://}" -cert "${certificate}" -key "${key}" \
     </dev/null 2>&1)
   if [[ "${handshake}" == *'-----END CERTIFICATE-----'* ]]; then
     check_expiry API api_certificate "${ca}" "${certificate}" <(printf '%s\n' "${handshake}")
@@ -141,8 +141,8 @@ check_backup() {
         file="${candidate}"
       fi
     done
-    timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
-    problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
+    timestamp=$(get_modification_time "${file}" 2>/dev/null)
+    problem="a bare etcd snapshot cannot restore a new machine: run set-up.sh --apply on ${HOST}"
   fi
   if [[ -n "${file}" ]]; then
     add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
@@ -238,9 +238,9 @@ check_stack_node_constraints() {
     add_check_result "${UNKNOWN}" 'could not read the stack file'
     return
   fi
-  if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
+  if ! nodes=$(with_timeout 3 'docker' node ls --quiet 2>/dev/null); then
     # A worker cannot list nodes, and cannot deploy a stack either.
-    swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
+    swarm_info=$(with_timeout 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
     if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
       add_check_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
     fi
@@ -270,5 +270,5 @@ check_start_guard() {
     installed='yes'
   fi
   add_boolean_metric start_guard_installed "${installed}" yes 'Whether the start guard is installed.' \
-    "the start guard is not installed: run install-timer-on-${HOST}.sh"
+    "the start guard is not installed: run set-up.sh --apply on ${HOST}"
 }

@@ -4,7 +4,7 @@ load case
 
 @test "an archive holds everything that a restore needs, and ordinary tools can check it" {
   echo 'services: {}' >"${WORK}/site/stack.yaml"
-  expect 3 'Save and verify a backup' before/snapshot-on-host-1.sh
+  expect 3 'Save and verify a backup' before/backup.sh
   assert [ ! -e "${DATA}/plan-recovery" ]
   back_up
   assert_equal "$(stat -c %a "$(newest)") $(kept)" '600 1'
@@ -35,12 +35,12 @@ load case
 
 @test "years of backups do not fill the log, and the lines of recoveries stay" {
   local log="${DATA}/plan-recovery/log"
-  line_of() { echo "2026-01-01 00:00:00+0000  $1-on-host-1.sh  exit status 0"; }
+  line_of() { echo "2026-01-01 00:00:00+0000  $1@host-1  exit status 0"; }
   mkdir "${log%/*}"
-  line_of 02-restore >"${log}"
+  line_of restore >"${log}"
   yes "$(line_of snapshot)" | head -n 80000 >>"${log}"
   back_up
-  assert_equal "$(head -n 1 "${log}")" "$(line_of 02-restore)"
+  assert_equal "$(head -n 1 "${log}")" "$(line_of restore)"
   assert [ "$(wc -l <"${log}")" -lt 1100 ]
   assert [ "$(wc -l <"${log}.1")" -gt 80000 ]
 }
@@ -95,7 +95,7 @@ load case
   BUNDLE=systemd back_up
   assert_equal "$(tar -tf "$(newest)" | sed -n 's,^files.*/,,p' | sort | xargs)" \
     'api.crt api.key app.env config.json tls.conf variables.conf'
-  refute grep -qiE 'docker|swarm' "${WORK}"/systemd/before/*-on-host-1.sh
+  refute grep -qiE 'docker|swarm' "${WORK}"/systemd/before/{backup,rehearse,install-timer}.sh
   rm "${WORK}/site/config.json"
   BUNDLE=systemd back_up 1 'is incomplete'
 }
@@ -130,6 +130,7 @@ load case
   echo manager >"${WORK}/swarm/role"
   rm "${WORK}/site/app.env"
   back_up 1 "Missing: ${WORK}/site/app.env"
+  set_clock '3 days'
   back_up 1 'is incomplete'
   assert_equal "$(kept) $(get_record backup complete)" '1 3 4 no'
   rehearse 1 'is incomplete'

@@ -39,8 +39,8 @@ fill_database() {
 }
 
 restore_on_new_machine() {
-  bash "${WORK}/plain/01-prepare-on-host-1.sh" --apply --fenced host-2,host-3 --from "$@" \
-    && bash "${WORK}/plain/02-restore-on-host-1.sh" --apply
+  bash "${WORK}/plain/host-1/1-prepare.sh" --apply --fenced host-2,host-3 --from "$@" \
+    && bash "${WORK}/plain/host-1/2-restore.sh" --apply
 }
 
 report() {
@@ -60,9 +60,9 @@ for ((round = 0; round < ROUNDS; round++)); do
   rm -rf "${WORK}/bare.db" "${BACKUPS}"
   ETCDCTL_COMMAND_TIMEOUT=10m measure save ctl snapshot save "${WORK}/bare.db"
   measure status etcdutl snapshot status "${WORK}/bare.db"
-  measure backup bash "${WORK}/plain/before/snapshot-on-host-1.sh" --apply
+  measure backup bash "${WORK}/plain/before/backup.sh" --apply
   rm -r "${BACKUPS}"
-  measure encrypted-backup bash "${WORK}/encrypted/before/snapshot-on-host-1.sh" --apply
+  measure encrypted-backup bash "${WORK}/encrypted/before/backup.sh" --apply
 done
 mv "${BACKUPS}" "${WORK}/saved"
 stop_control_plane

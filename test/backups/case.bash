@@ -47,9 +47,9 @@ expect() {
   refute_output --regexp 'secret-1|AGE-SECRET-KEY'
 }
 
-back_up() { expect "${1:-0}" "${2:-Saved: }" before/snapshot-on-host-1.sh --apply; }
+back_up() { expect "${1:-0}" "${2:-Saved: }" before/backup.sh --apply; }
 
-rehearse() { expect "${1:-0}" "${2:-could be recovered today}" before/rehearse-on-host-1.sh --apply; }
+rehearse() { expect "${1:-0}" "${2:-could be recovered today}" before/rehearse.sh --apply; }
 
 newest() { get_record backup file; }
 

@@ -76,7 +76,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
       [["a", "b", "c", "d", "e"] - $down | subsets] as $losses
       | [length, (.[] | select(.readOnly.count != ([$losses[] as $loss | select(is_writable($loss + $down) | not)
           | $loss | length] | min)))]' \
-      < <(jq -c --argjson down "${down}" --argjson voters "${voters}" -f "${program}" "${layouts}")
+      < <(jq -c --argjson down "${down}" --argjson voters "${voters}" -L templates/functions/01-base -f "${program}" "${layouts}")
     assert_output '[350]'
   done
 }

@@ -62,7 +62,7 @@ SCRIPT
 }
 
 @test "a rehearsal blames neither the key, the copy nor the stack file" {
-  local rehearsal=(before/rehearse-on-host-1.sh --apply --identity "${WORK}/key")
+  local rehearsal=(before/rehearse.sh --apply --identity "${WORK}/key")
   BUNDLE=encrypted back_up
   for call in 'age --decrypt *' 'cmp -- *' 'docker stack config *'; do
     break_program "${call%% *}" "${call#* }"
@@ -105,14 +105,14 @@ SCRIPT
   stop_control_plane
   for limit in '-n 100' '-f 1000'; do
     wrap etcd "[[ \$1 == --version ]] || ulimit ${limit}; exec '${ETCD_TOOLS}/etcd' \"\$@\""
-    expect 75 'says nothing about the data' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+    expect 75 'says nothing about the data' host-1/1-prepare.sh --apply --fenced host-2,host-3
   done
   expect 3 'says nothing about the data' triage.sh --host host-1 --deep
   assert_line --regexp '^UNKNOWN +could not verify that etcd starts'
 }
 
 @test "a damaged CA certificate is named, and a broken openssl blames no certificate" {
-  local ca="${DATA}/certificates/ca.crt" prepare=(01-prepare-on-host-1.sh --fenced 'host-2,host-3')
+  local ca="${DATA}/certificates/ca.crt" prepare=(host-1/1-prepare.sh --fenced 'host-2,host-3')
   stop_control_plane
   break_program openssl 'genpkey *'
   expect 3 'checks passed' "${prepare[@]}"

@@ -43,9 +43,9 @@ replace_machine() {
 
 restore_off_host_copy() {
   local copy=("${WORK}"/remote/acme/*.age)
-  bash "${WORK}/${BUNDLE}/01-prepare-on-host-1.sh" --apply --fenced host-2,host-3 --from "${copy[-1]}" \
+  bash "${WORK}/${BUNDLE}/host-1/1-prepare.sh" --apply --fenced host-2,host-3 --from "${copy[-1]}" \
     --identity "${WORK}/${key}" </dev/null || return
-  bash "${WORK}/${BUNDLE}/02-restore-on-host-1.sh" --apply </dev/null
+  bash "${WORK}/${BUNDLE}/host-1/2-restore.sh" --apply </dev/null
 }
 
 describe_status() { if ((status == 0)); then echo passes; else echo fails; fi; }
@@ -55,9 +55,9 @@ assert_agreement() {
   BUNDLE=stacked
   printf '%s\n' 'services:' '  host-1:' '    image: control-plane:v0.10.0' >"${stack}"
   eval "${before_backup}"
-  run bash "${WORK}/${BUNDLE}/before/snapshot-on-host-1.sh" --apply
+  run bash "${WORK}/${BUNDLE}/before/backup.sh" --apply
   eval "${after_backup}"
-  run bash "${WORK}/${BUNDLE}/before/rehearse-on-host-1.sh" --apply --identity "${WORK}/${key}"
+  run bash "${WORK}/${BUNDLE}/before/rehearse.sh" --apply --identity "${WORK}/${key}"
   assert_output --partial -- "${reason}"
   rehearsal=$(describe_status)
   replace_machine
@@ -83,7 +83,8 @@ done <<'CASES'
 an env_file and a secret's file that before.files omits|add_to_service 'env_file: app.env' 'secrets: [key]'; add_to_stack 'secrets:' '  key: {file: ./key}'; echo 1 >"${site}/key"||passes|could be recovered today
 a mounted directory, with a valid API certificate|serve_api_certificate 30||passes|could be recovered today
 a mounted directory that holds nothing of ours|mount_directory "${site}/logs"||passes|could be recovered today
-a newer image that only the registry has|publish_image control-plane:v0.11.0||passes|upgrades the data for good
+a newer image that only the registry has|publish_image control-plane:v0.11.0||fails|upgrades the data for good
+a tag that follows the releases|publish_image control-plane:latest||fails|has the latest Control Plane
 an env_file that was deleted|add_to_service 'env_file: gone.env'||fails|gone.env
 an external secret|add_to_service 'secrets: [key]'; add_to_stack 'secrets:' '  key: {external: true}'||fails|secret key
 an external network|add_to_service 'networks: [lan]'; add_to_stack 'networks:' '  lan: {external: true}'||fails|network lan

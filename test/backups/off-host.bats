@@ -98,3 +98,12 @@ load case
   wrap getent 'echo 192.168.104.1'
   BUNDLE=encrypted back_up 1 'backup.example.com is this host'
 }
+
+@test "a login banner does not make a missing copy pass for one that may not be read" {
+  BUNDLE=encrypted
+  back_up
+  rm "${WORK}"/remote/acme/*
+  wrap ssh 'echo "ERROR 403: Use By Others Is Forbidden" >&2; exec bash '"${FIXTURES@Q}"'/ssh "$@"'
+  rehearse 78 'has no copy that can be read back'
+  assert_equal "$(get_record rehearsal result)" failed
+}

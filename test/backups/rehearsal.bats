@@ -10,7 +10,7 @@ fails() {
 }
 
 @test "it takes a backup if there is none, reports the loss, and leaves only its record" {
-  expect 3 'there is no archive yet' before/rehearse-on-host-1.sh
+  expect 3 'there is no archive yet' before/rehearse.sh
   assert [ ! -e "${DATA}/plan-recovery" ]
   rehearse 0 ' 0 writes'
   ctl put /one more
@@ -45,7 +45,7 @@ fails() {
 }
 
 @test "a backup from when an unknown server was a voting member fails" {
-  wrap etcdctl 'real "$@" | sed s/host-1/host-9/'
+  wrap etcdctl 'real "$@" | sed "/, started, host-1,/ { p; s/host-1/host-9/; }"'
   back_up
   fails 78 'lists the unknown server host-9'
 }
@@ -82,7 +82,7 @@ fails() {
   back_up
   wrap tar 'echo "tar (busybox) 1.35.0"'
   fails 69 'GNU tar is required, found: tar (busybox)'
-  wrap df 'echo "df: unrecognized option" >&2; exit 1'
+  wrap find 'echo "find: unrecognized option" >&2; exit 1'
   rehearse 69 'install coreutils'
   wrap jq 'echo jq-1.5-1-a5b5cbe'
   rehearse 69 'jq 1.6 or later is required, found: 1.5'
@@ -113,6 +113,6 @@ fails() {
   rm -r "${DATA}"
   echo '{}' >"${WORK}/swarm/info.json"
   echo inactive >"${WORK}/swarm/role"
-  expect 0 'Done.' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3 --from "${WORK}/site/backup.tar"
+  expect 0 'Done.' host-1/1-prepare.sh --apply --fenced host-2,host-3 --from "${WORK}/site/backup.tar"
   assert_equal "$(<"${WORK}/swarm/init")" "swarm init ${options}"
 }

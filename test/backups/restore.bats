@@ -10,14 +10,14 @@ list_state() { find "${DATA}" "${WORK}/swarm" /dev/shm -mindepth 1 -printf '%p %
 refuses() {
   local expected="$1" text="$2" before
   before=$(list_state)
-  expect "${expected}" "${text}" 01-prepare-on-host-1.sh --apply --fenced host-2,host-3 --from "${@:3}"
-  assert_equal "$(cut -c 11-14 <<<"${output}" | xargs)" '01-p ERRO Fix:'
+  expect "${expected}" "${text}" host-1/1-prepare.sh --apply --fenced host-2,host-3 --from "${@:3}"
+  assert_equal "$(cut -c 11-14 <<<"${output}" | xargs)" 'host ERRO Fix:'
   assert_equal "$(list_state)" "${before}"
 }
 
 restores() {
-  expect 0 'Done.' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3 --from "$@"
-  expect 0 'Done.' 02-restore-on-host-1.sh --apply
+  expect 0 'Done.' host-1/1-prepare.sh --apply --fenced host-2,host-3 --from "$@"
+  expect 0 'Done.' host-1/2-restore.sh --apply
   start_control_plane
   assert_equal "$(ctl get --print-value-only /databases/db1)" 'known value'
 }
@@ -40,7 +40,7 @@ repack() (
   cd "${WORK}"
   mv remote/acme/*.age 'site/renamed: copy'
   echo inactive >swarm/role
-  expect 3 'Create a new Swarm' 01-prepare-on-host-1.sh --from 'site/renamed: copy' --identity key
+  expect 3 'Create a new Swarm' host-1/1-prepare.sh --from 'site/renamed: copy' --identity key
   echo manager >swarm/role
   restores 'site/renamed: copy' --identity key
   diff -r certificates "${DATA}/certificates"
@@ -48,7 +48,7 @@ repack() (
 
 # bats test_tags=exhaustive
 @test "the key can come from a pipe, and the archive can be compressed before or after it was encrypted" {
-  local dry_run=(01-prepare-on-host-1.sh --fenced 'host-2,host-3' --from "${bad}")
+  local dry_run=(host-1/1-prepare.sh --fenced 'host-2,host-3' --from "${bad}")
   BUNDLE=encrypted back_up
   ctl snapshot save "${WORK}/site/bare.db"
   stop_control_plane
@@ -74,7 +74,7 @@ repack() (
   corrupt "$(newest)" 'known value'
   gzip -1 <"$(newest)" >"${bad}"
   for file in "$(newest)" "${bad}"; do
-    expect 78 'the snapshot checksum does not match' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3 --from "${file}"
+    expect 78 'the snapshot checksum does not match' host-1/1-prepare.sh --apply --fenced host-2,host-3 --from "${file}"
     assert_output --partial 'Take the verified snapshot'
     assert_equal "$(find "${DATA}"/plan-recovery/*-* -type f)" ''
   done
@@ -88,7 +88,7 @@ repack() (
   ctl defrag # commits it
   stop_control_plane
   corrupt "${log[0]}" 'created after the backup'
-  expect 78 'Database file: revision 6, intact' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  expect 78 'Database file: revision 6, intact' host-1/1-prepare.sh --apply --fenced host-2,host-3
   eval "restores ${lines[-1]#*--from }"
   assert_equal "$(ctl get --print-value-only /databases/db2)" 'created after the backup'
 }
@@ -150,7 +150,7 @@ repack() (
   touch -d 2020-01-01 "${BACKUPS}/empty.db"
   stop_control_plane
   rm -r "${DATA}/etcd/member/wal"
-  expect 78 'no write-ahead log' 01-prepare-on-host-1.sh
+  expect 78 'no write-ahead log' host-1/1-prepare.sh
   assert_output --regexp 'Database file: .*revision 5, .*manual.db.*revision 4, .*-1.tar.*revision unknown, .*empty.db'
   cp "${BACKUPS}/manual.db" "${bad}"
   corrupt "${bad}" 'known value'
@@ -167,8 +167,8 @@ repack() (
   etcdutl snapshot restore "${WORK}/site/small.db" --data-dir "${WORK}/site/grown" --name host-1 \
     --initial-advertise-peer-urls https://192.168.104.1:2380 \
     --initial-cluster host-1=https://192.168.104.1:2380,host-8=https://192.168.104.8:2380
-  expect 78 'host-8 was a voting member' 01-prepare-on-host-1.sh --from "${WORK}/site/grown/member/snap/db"
-  expect 3 'Preflight checks passed' 01-prepare-on-host-1.sh --from "${WORK}/site/grown/member/snap/db" --fenced host-8
+  expect 78 'host-8 was a voting member' host-1/1-prepare.sh --from "${WORK}/site/grown/member/snap/db"
+  expect 3 'Preflight checks passed' host-1/1-prepare.sh --from "${WORK}/site/grown/member/snap/db" --fenced host-8
 }
 
 @test "a raw copy of the database is restored" {

@@ -4,15 +4,25 @@ load case
 
 @test "the newest are kept whatever the clock says, and so are other people's files" {
   mkdir -p "${BACKUPS}"
-  touch "${BACKUPS}"/{20990101T000000Z.db{,.part},before-upgrade.db}
+  touch "${BACKUPS}"/{20200101T000000Z.db{,.part},before-upgrade.db}
   set_clock 2090-01-01
   back_up
-  assert_equal "$(kept)" '1 20990101T000000Z.db before-upgrade.db'
+  assert_equal "$(kept)" '1 20200101T000000Z.db before-upgrade.db'
   mv "$(newest)" "${BACKUPS}/acme-host-1-20900101T000000Z-9.tar"
   set_clock 2001-01-01
   back_up
+  set_clock 2095-01-01
   back_up
   assert_equal "$(kept)" '10 11 before-upgrade.db'
+}
+
+@test "backups made by hand do not push out those of the last days" {
+  mkdir -p "${BACKUPS}"
+  touch "${BACKUPS}/acme-host-1-$(date -u -d '49 hours ago' +%Y%m%dT%H%M%SZ)-1.tar" \
+    "${BACKUPS}/acme-host-1-$(date -u -d '47 hours ago' +%Y%m%dT%H%M%SZ)-2.tar"
+  back_up
+  back_up
+  assert_equal "$(kept)" '2 3 4'
 }
 
 @test "what a killed backup leaves is removed, even if it has filled the disk" {
@@ -30,12 +40,12 @@ load case
 @test "on a disk of their own, its size counts, and phase 1 accepts the mount" {
   mount_at "${BACKUPS}" -t tmpfs -o size=50m disk
   head -c 5M /dev/zero >"${BACKUPS}/20200101T000000Z.db"
-  back_up
+  back_up 0 'WARNING: removing 20200101T000000Z.db early'
   assert_equal "$(kept)" 1
   run cp /dev/zero "${BACKUPS}/filler"
   back_up 78 "${BACKUPS} has 0 KiB free"
   stop_control_plane
-  expect 0 'Done.' 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  expect 0 'Done.' host-1/1-prepare.sh --apply --fenced host-2,host-3
 }
 
 @test "a backup disk that is not mounted is an error; a symlink to one that is works" {
@@ -63,7 +73,7 @@ load case
   mount_at "${BACKUPS}" -i -t fuse -o "fd=${share},rootmode=40000,user_id=0,group_id=0" share
   back_up 75 'snapshots does not respond'
   stop_control_plane
-  expect 75 'does not respond' 01-prepare-on-host-1.sh --from "${BACKUPS}/any.tar"
-  expect 0 "the backups in ${BACKUPS} are ignored" 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  expect 75 'does not respond' host-1/1-prepare.sh --from "${BACKUPS}/any.tar"
+  expect 0 "the backups in ${BACKUPS} are ignored" host-1/1-prepare.sh --apply --fenced host-2,host-3
   exec {share}>&-
 }

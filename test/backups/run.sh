@@ -4,9 +4,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-type age rsync rclone >/dev/null 2>&1 || bash test/tools/install-packages.sh age rsync rclone
+type age bindfs rsync rclone >/dev/null 2>&1 || bash test/tools/install-packages.sh age bindfs rsync rclone
 bash test/scripts/quick-jq.sh
-bash test/packages.sh .cache/uutils trixie rust-coreutils libc6 libgcc-s1 libselinux1 libpcre2-8-0 libonig5
 export BATS_LIB_PATH="${PWD}/node_modules"
 mkdir -p .cache
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then set -- "$@" test/backups; fi

@@ -19,7 +19,8 @@ setup_suite() {
   compile_bundle stacked "${stacked}"
   compile_bundle mounted "${stacked}"' | .before.rsync = "\($work)/share/acme"'
   compile_bundle proxied '.cluster = "other"
-    | .before = {rsync: "backup.example.com:\($work)/remote/acme/", rclone: "store:acme", proxy: "http://127.0.0.1:3128"}'
+    | .before = {rsync: "backup.example.com:\($work)/remote/acme/", rclone: "store:acme", proxy: "http://127.0.0.1:3128"}
+    | .before.allowUnencrypted = true'
   compile_bundle systemd 'del(.swarm) | .orchestrator = "systemd" | .systemd.configFile = "\($work)/site/config.json"'
   create_host
   stop_control_plane

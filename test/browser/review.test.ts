@@ -1,5 +1,5 @@
 // @module-tag slow
-// REVIEW.html in a real Chromium: it opens with the cluster's review, and a change opens its code, offline.
+// REVIEW.html and AUDIT.html in a real Chromium, offline: they print well, and a change opens its code.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,10 +9,10 @@ import { pathToFileURL } from 'node:url';
 import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { emitBundle } from '../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
 import { bundleOf } from '../goldens.ts';
 import { unwrap } from '../tools/unwrap.ts';
 import { startChromium } from './chromium.ts';
@@ -20,6 +20,7 @@ import { hostile } from './inventories.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'review pages '));
 const three = await bundleOf('three-servers-two-lost');
+const pages = ['REVIEW.html', 'AUDIT.html'];
 let browser: Browser;
 
 beforeAll(async () => {
@@ -31,9 +32,13 @@ afterAll(async () => {
 });
 
 /** Opens the page without the rest of its bundle, and fails the test on any request or error. */
-async function open(files: Iterable<{ path: string; text: string }>, width = 1400): Promise<Page> {
-  const file = join(folder, 'REVIEW.html');
-  writeFileSync(file, [...files].find(({ path }) => path === 'REVIEW.html')?.text ?? '');
+async function open(
+  name: string,
+  files: Iterable<{ path: string; text: string }>,
+  width = 1400,
+): Promise<Page> {
+  const file = join(folder, name);
+  writeFileSync(file, [...files].find(({ path }) => path === name)?.text ?? '');
   const page = await browser.newPage({ viewport: { width, height: 900 }, offline: true });
   const problems: string[] = [];
   page.on('console', (message) => problems.push(message.text()));
@@ -53,7 +58,7 @@ async function countSheets(page: Page, format: string): Promise<number> {
 test.each([1920, 1280, 400])(
   'at %i pixels, a change opens its code, and a call in it opens that function',
   async (width) => {
-    const page = await open(three, width);
+    const page = await open('AUDIT.html', three, width);
     const panel = page.locator('aside section:visible');
     expect(await panel.count()).toBe(0);
 
@@ -85,36 +90,36 @@ test.each([1920, 1280, 400])(
 test.each(['three-servers-two-lost', 'systemd'])(
   'the first screen of %s shows the commands that check it',
   async (example) => {
-    const page = await open(await bundleOf(example), 1280);
+    const page = await open('REVIEW.html', await bundleOf(example), 1280);
     const { y = 0, height = Infinity } = (await page.locator('pre').first().boundingBox()) ?? {};
     expect(y + height).toBeLessThanOrEqual(800);
     expect(await page.locator('html').evaluate(({ scrollWidth }) => scrollWidth)).toBe(1280);
   },
 );
 
-test('every link leads to a place on the page, or to the manual', async () => {
-  const page = await open(three);
-  const targets = await page
-    .locator('a')
-    .evaluateAll((links) => links.map((link) => link.getAttribute('href')));
-  const ids = new Set(
-    await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => `#${id}`)),
-  );
-  expect(targets.length).toBeGreaterThan(500);
-  expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([
-    'manual/how-it-works.html',
-    'manual/glossary.html',
-    'manual/testing.html',
-    'manual/testing.html',
-  ]);
-});
+test.each([
+  ['REVIEW.html', 5],
+  ['AUDIT.html', 500],
+])(
+  'every link of %s leads to a place on the page, or to a file of the bundle',
+  async (name, count) => {
+    const page = await open(name, three);
+    const targets = await page
+      .locator('a')
+      .evaluateAll((links) => links.map((link) => link.getAttribute('href')));
+    const ids = await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => `#${id}`));
+    const places = new Set([...ids, ...three.map(({ path }) => path)]);
+    expect(targets.length).toBeGreaterThan(count);
+    expect(targets.filter((target) => !places.has(target ?? ''))).toEqual([]);
+  },
+);
 
 test.each([
   ['three-servers-two-lost', 3],
   ['total-loss', 3],
   ['systemd', 3],
-])('the usual changes of %s print on %i pages', async (example, pages) => {
-  const page = await open(await bundleOf(example));
+])('the usual changes of %s print on %i pages', async (example, sheets) => {
+  const page = await open('AUDIT.html', await bundleOf(example));
   await page
     .getByRole('heading', { name: 'Further changes' })
     .first()
@@ -126,24 +131,24 @@ test.each([
     heading.closest('main')?.replaceChildren(...(heading.parentElement?.childNodes ?? []));
   });
   for (const format of ['A4', 'Letter']) {
-    expect(await countSheets(page, format)).toBeLessThanOrEqual(pages);
+    expect(await countSheets(page, format)).toBeLessThanOrEqual(sheets);
   }
 });
 
-test("only the cluster's review is printed, unless the reader asks for the audit", async () => {
-  const page = await open(three);
-  expect(await countSheets(page, 'A4')).toBeLessThanOrEqual(4);
-  await page.getByLabel('Print the audit').check();
-  expect(await countSheets(page, 'A4')).toBeGreaterThan(10);
+test("the cluster's review prints on four pages", async () => {
+  expect(await countSheets(await open('REVIEW.html', three), 'A4')).toBeLessThanOrEqual(4);
 });
 
-test('no list mixes bullets with checkboxes, which would hide the bullets', async () => {
-  const page = await open(three);
-  expect(await page.locator('ul:has(> .box) > :not(.box), .box p').count()).toBe(0);
-});
+test.each(pages)(
+  'no list of %s mixes bullets with checkboxes, which would hide the bullets',
+  async (name) => {
+    const page = await open(name, three);
+    expect(await page.locator('ul:has(> .box) > :not(.box), .box p').count()).toBe(0);
+  },
+);
 
 test.each([1920, 1280])('at %i pixels, a line of 120 columns does not wrap', async (width) => {
-  const page = await open(three, width);
+  const page = await open('AUDIT.html', three, width);
   await page
     .getByRole('link', { name: /^docker kill/u })
     .first()
@@ -157,7 +162,7 @@ test.each([1920, 1280])('at %i pixels, a line of 120 columns does not wrap', asy
 });
 
 test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {
-  const page = await open(three);
+  const page = await open('AUDIT.html', three);
   await page
     .getByRole('link', { name: /^docker kill/u })
     .first()
@@ -170,11 +175,15 @@ test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {
   expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`)).toEqual([]);
 });
 
-test('inventory values never become markup', async () => {
+test.each(pages)('inventory values never become markup in %s', async (name) => {
   const text = JSON.stringify(hostile);
-  const plans = buildPlans(unwrap(parseInventory(text, 'hostile.json')).inventory);
-  const page = await open(emitBundle(plans, text, loadTemplates()));
+  const plans = buildPlan(unwrap(parseInventory(text, 'hostile.json')).inventory);
+  const page = await open(name, emitBundle(plans, text, loadTemplates()));
   expect(
-    await page.locator('script, img, iframe, svg, a:not([href^="#"], [href^="manual/"])').count(),
+    await page
+      .locator(
+        'script, img, iframe, svg, a:not([href^="#"], [href^="manual/"], [href="AUDIT.html"], [href="REVIEW.html"])',
+      )
+      .count(),
   ).toBe(0);
 });

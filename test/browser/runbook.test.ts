@@ -13,7 +13,7 @@ import { emitRunbookHtml } from '../../compiler/emit/runbook/html.ts';
 import { buildRunbookView } from '../../compiler/emit/runbook/runbook.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
 import { pagesOf } from '../compiler/inventories.ts';
 import { examples, generated } from '../goldens.ts';
 import { startChromium } from './chromium.ts';
@@ -31,11 +31,8 @@ const runbooks = new Map<string, string>();
 function keep(name: string, inventory: string): void {
   const parsed = parseInventory(inventory, `${name}.json`);
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  const plans = buildPlans(parsed.inventory);
-  for (const plan of plans) {
-    const html = emitRunbookHtml(buildRunbookView(plan, pagesOf(plan)), templates);
-    runbooks.set(plans.length === 1 ? name : `${name}/${plan.recovery.host}`, html);
-  }
+  const plan = buildPlan(parsed.inventory);
+  runbooks.set(name, emitRunbookHtml(buildRunbookView(plan, pagesOf(plan)), templates));
 }
 
 for (const example of examples()) {
@@ -208,7 +205,7 @@ test('the first tab stop skips to the scripts, and the space bar ticks a checkbo
     expect(new URL(page.url()).hash).toBe('#recovery-steps');
     for (let stops = 0; stops < 3; stops += 1) await page.keyboard.press('Tab');
     await page.keyboard.press('Space');
-    const box = page.getByRole('checkbox', { name: /^01-prepare-on-host-1/u });
+    const box = page.getByRole('checkbox', { name: /^bash host-1\/1-prepare/u });
     expect(await box.isChecked()).toBe(true);
   });
 });
@@ -222,7 +219,7 @@ test('every heading, checkbox, field, diagram and table has an accessible name',
     'heading "Runbook: recover cluster acme on host-1" [level=1]',
     'navigation "Contents"',
     'heading "On host-2 (192.168.104.2)" [level=3]',
-    'checkbox "05-reattach-on-host-2.sh: ',
+    'checkbox "bash host-2/6-reattach.sh --apply: ',
     'textbox "Initials:"',
     'textbox "Time:"',
     'figure "During Votes: 1. Needed: 2. No leader."',

@@ -102,9 +102,7 @@ function convertWord(word: string): string {
     if (found === '...' || (found.startsWith('<') && found !== word)) return '[^\\0]*';
     if (alternatives !== undefined)
       return `(?:${alternatives.split(',').map(convertWord).join('|')})`;
-    return found.length > 2 || /^\$\w/u.test(found)
-      ? '[^\\0]+'
-      : found.replace(/[$()*+.?[\\\]^{|}]/u, '\\$&');
+    return found.length > 2 || /^\$\w/u.test(found) ? '[^\\0]+' : RegExp.escape(found);
   });
 }
 

@@ -38,7 +38,7 @@ export function built(): Built {
   cpSync(join(home, 'templates'), join(place, 'templates'), { recursive: true });
   cpSync(join(home, 'package.json'), join(place, 'package.json'));
   symlinkSync(join(home, 'node_modules'), join(place, 'node_modules'));
-  execFileSync(process.execPath, [join(home, 'compiler/build.js'), place]);
+  execFileSync(process.execPath, [join(home, 'compiler/build.ts'), place]);
   const cli = join(place, 'dist/cli.js');
   const plan = (args: readonly string[], options: RunOptions = {}) =>
     spawnSync(process.execPath, [...nodeOptions, cli, ...args], {

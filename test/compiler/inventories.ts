@@ -7,8 +7,9 @@ import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import type { Inventory } from '../../compiler/inventory/schema.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
 import type { Plan } from '../../compiler/plan/ir.ts';
+import { formatCommand, listCommands } from '../../compiler/plan/steps.ts';
 
 /** States of server hosts s-1, s-2 ..., and of client hosts c-1, c-2 ...; `-` is not declared. */
 export interface World {
@@ -46,16 +47,20 @@ export function inventoryOf(world: World): Inventory {
   return parsed.inventory;
 }
 
-/** The first plan of a world. */
 export function planOf(world: World): Plan {
-  const [plan] = buildPlans(inventoryOf(world));
-  if (plan === undefined) throw new Error('no plan');
-  return plan;
+  return buildPlan(inventoryOf(world));
+}
+
+/** The commands of the expected recovery, in order. */
+export function expectedCommands(plan: Plan): readonly string[] {
+  return listCommands(plan)
+    .filter(({ when }) => when === 'always')
+    .map(formatCommand);
 }
 
 /** The text of each script of a plan, by its path. */
 export function scriptTexts(plan: Plan): ReadonlyMap<string, string> {
-  const emitScript = createScriptEmitter(plan, loadTemplates());
+  const emitScript = createScriptEmitter(plan, loadTemplates()).emit;
   return new Map(plan.scripts.map((script) => [script.path, emitScript(script).text]));
 }
 

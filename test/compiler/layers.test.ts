@@ -15,6 +15,7 @@ const layers = [
   'diagnostics/',
   'io/',
   'cluster/',
+  'earlier/',
   'tools/',
   'evidence/',
   'inventory/',
@@ -31,6 +32,7 @@ const layers = [
   'drill/',
   'cli/',
   'cli.ts',
+  'build.ts',
 ];
 
 function layerOf(path: string): number {
@@ -71,6 +73,19 @@ test('every file belongs to a layer, and its imports are detected', () => {
 
 test('no layer imports from a later one', () => {
   expect(imports.filter((each) => layerOf(each.to) > layerOf(each.from))).toEqual([]);
+});
+
+test('no file imports itself through others', () => {
+  const cycles: string[] = [];
+  const finished = new Set<string>();
+  const visit = (file: string, chain: readonly string[]): void => {
+    if (finished.has(file)) return;
+    if (chain.includes(file)) return void cycles.push([...chain, file].join(' > '));
+    for (const { from, to } of imports) if (from === file) visit(to, [...chain, file]);
+    finished.add(file);
+  };
+  for (const file of files) visit(file, []);
+  expect(cycles).toEqual([]);
 });
 
 test('the emitted files depend only on the plan', () => {

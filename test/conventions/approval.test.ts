@@ -14,7 +14,7 @@ test('only the repair script can write rows, and only to apply a plan or to undo
     const functions = parseFunctions(text);
     const listCallers = (callee: string) =>
       functions.flatMap(({ name, words }) => (name !== callee && words.has(callee) ? name : []));
-    expect(path).toMatch(/\/repair-on-/u);
+    expect(path).toMatch(/\/repair\.sh$/u);
     expect(listCallers('SQL_WRITE_ROWS')).toEqual(['change_nodes']);
     expect(listCallers('sql_change_nodes')).toEqual(['change_nodes']);
     expect(listCallers('SQL_FIND_UNAPPROVED')).toEqual(['plan_row_repair', 'change_nodes']);

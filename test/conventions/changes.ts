@@ -7,8 +7,8 @@ import type { Change } from '../../compiler/emit/changes/list.ts';
 const readOnlyCommands = new Set(
   `[ : break cd compgen continue declare echo exec exit export false jobs kill local mapfile printf read readonly return set
   shift shopt trap true type ulimit umask unset wait
-  awk base64 cat cmp comm cut date df diff dpkg-query du findmnt flock getent grep gzip head jq mountpoint od openssl paste realpath
-  sha256sum sleep sort stat tail tr uname wc`.split(/\s+/u),
+  awk base64 cat cmp comm cut date diff dpkg-query du findmnt flock getent grep gzip head jq mountpoint od openssl paste realpath
+  sha256sum sleep sort stat sync tail tr uname wc`.split(/\s+/u),
 );
 
 /** The read-only uses of other commands. */
@@ -26,7 +26,7 @@ const readOnlyUses = [
   /^(sed|find)(?!.* (-i|-delete|-exec (?!sha256sum))\b)/u,
   /^bash -c <\/dev\/tcp\//u,
   /^tar (-xO|--version$|--list )/u,
-  /^age --decrypt --identity \S+$/u,
+  /^age (--decrypt --identity|--encrypt) \S+$/u, // to standard output
   /^rpm --query /u,
   /^xargs -\w (sha256sum|printf) /u,
   /^> (\/dev\/null|\d+|-)$/u,
@@ -41,10 +41,15 @@ const wrappers =
 const harmless = [
   /^(step|poll_until|retry_once|start_job|clean_up|query_each_in_parallel|is_successful|get_output_allowing_failure): \$/u, // the function is judged where it is named
   /^assess_planned_effects: describe_consequences$/u, // it is judged in the scripts that have one
+  /^begin_run: select_hosts$/u, // likewise
   /^log: > \$\{LOG_FILE/u,
+  /^record_events: (> \$\{EVENT_QUEUE\}$|logger )/u, // a dry run only fills the queue, which is in memory
+  /^(begin_run|report_error|log_change): > \$\{(ERROR_FILE|FIX_FILE|CHANGE_TALLY)/u, // in memory
+  /^read_typed_line: > \$\{question\}$/u, // in memory
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
-  /^print_version: \$\{program\} (--)?version$/u,
-  /^has_support_for_options: \$@$/u, // df and find, with options that only print
+  /^(print_version|find_newest_pg_dump): \$\{program\} (--)?version$/u,
+  /^has_support_for_options: \$@$/u, // find, with options that only print
+  /^call_resolver: \$@$/u, // looks up a name
   /^get_tool_version: \$@$/u, // prints the version
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
   /^call_rclone: rclone /u, // lists features; transfers go through run
@@ -53,11 +58,13 @@ const harmless = [
   /^(query_with_timeout: docker exec|run_postgres_client: \$\{program\}) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
-  /^main: mktemp -d \/dev\/shm\//u,
-  /^(lock_and_enter_data_dir|load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
+  /^save_restore_plan: > \$\{OPTIONS\['--save-plan'\]\}$/u, // the file that the operator has asked for
+  /^begin_run: mktemp -d \/dev\/shm\//u,
+  /^(make_new_plan: mv -- \$\{SCRATCH\}\/\S+ \$\{SCRATCH\}\/|present_plan: > \$\{plan\}$)/u,
+  /^(load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
   /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|save_placement_of_removed_hosts|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_record|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup): > \$\{directory\}\/[\w${}]+\.json$/u,
+  /^(edit_removal_record|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|create_from_repository): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
@@ -74,6 +81,7 @@ const harmless = [
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */
 const exempt = new Set([
   'read_state_to_restore', // restores and starts a copy below SCRATCH
+  'record_leader_elsewhere', // keeps evidence of a partition, but not in a dry run that the operator has typed
 ]);
 
 /** Changes that cannot go through `run`. */

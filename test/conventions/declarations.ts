@@ -2,7 +2,7 @@
 // which the compiler's outline leaves out.
 
 import { type Command, forEachChild, parse, type SyntaxNode } from 'unbash';
-import { memoize } from '../../compiler/emit/memoize.ts';
+import { memoize } from '../../compiler/text/memoize.ts';
 
 const setByBash =
   /^(?:\W|\d+|_|BASH\w*|EUID|FUNCNAME|HOSTNAME|HOSTTYPE|LINENO|PATH|PIPESTATUS|PWD|RANDOM|SECONDS|TMPDIR)$/u;

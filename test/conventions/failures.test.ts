@@ -26,7 +26,7 @@ function parseScripts(isSelected: (path: string) => boolean) {
 }
 
 /** The scripts of a recovery, and those for backups. The others only report, or set up a host. */
-const scripts = parseScripts((path) => !/watch|triage|review|set-up/u.test(path));
+const scripts = parseScripts((path) => !/watch|triage|review|set-up|images/u.test(path));
 
 const functions = [...new Map(scripts.flat().map((one) => [one.text, one])).values()];
 
@@ -65,6 +65,7 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
     'has_too_few_managers', // nothing is revived, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
     'is_backup_decodable', // it judges the status itself
+    'is_name_unknown', // the lookup then counts as unanswered, which stops the script
     'is_successful', // it judges the status itself
     'is_unknown_node', // the removal of the node is attempted, and warns if it fails
   ]);
@@ -74,6 +75,7 @@ test('a read in a condition has a branch for its failure, unless that takes the 
   expect(listCallers(functions.flatMap(findAmbiguousAssignments))).toEqual([
     'check_need_for_row_comparison', // it gives up on the database in both cases
     'check_start', // the start guard lets a host without etcd data boot
+    'copy_with_rsync', // the copy counts as failed
     'delete_instance_etcd_users', // it exits in both cases
     'describe_service', // the backup is incomplete either way
     'follow_task', // it asks again, and a task without progress ends the wait with an error
@@ -87,7 +89,7 @@ test('a read in a condition has a branch for its failure, unless that takes the 
     'probe_remote_service', // the service is not reported stopped
     'probe_server_at_urls', // the revision is asked for in another way
     'query_held_node_instances', // the node stays held either way, and only the advice differs
-    'refresh_stale_snapshot', // the snapshot is saved again
+    'record_unchecked_nodes', // the operator is told to check the node
     'require_bundled_tool_checksums', // the tools are hashed again
     'require_no_busybox', // type starts no program, and fails only if there is no such command
     'write_row_comparison_input', // it exits in both cases

@@ -3,7 +3,7 @@
 
 import { forEachChild, parse, type SyntaxNode } from 'unbash';
 import { type BashFunction, selectFunctions } from '../../compiler/bash/functions.ts';
-import { memoize } from '../../compiler/emit/memoize.ts';
+import { memoize } from '../../compiler/text/memoize.ts';
 
 export interface Lapse {
   readonly caller: string;

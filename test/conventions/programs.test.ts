@@ -1,8 +1,11 @@
-// SQL and longer jq programs have files of their own, with a name and a comment.
+// How the scripts use other programs. SQL and longer jq programs have files of their own, with a name and a comment.
 
+import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { flatten, parseOutline } from '../../compiler/bash/syntax.ts';
 import { readLibraryFiles } from './library.ts';
+
+const templates = new URL('../../templates/', import.meta.url);
 
 /** The first line of each SQL statement, and of each jq program of four lines or more. */
 function findEmbeddedPrograms(bash: string): readonly string[] {
@@ -38,4 +41,28 @@ test.each([
   ['# Change: psql SELECT f()\n:', 0],
 ])('%j holds %i such programs', (bash, want) => {
   expect(findEmbeddedPrograms(bash)).toHaveLength(want);
+});
+
+const sources = readdirSync(templates, { recursive: true, encoding: 'utf8' })
+  .filter((path) => /\.sh(\.hbs)?$/u.test(path))
+  .map((path) => ({
+    path,
+    code: readFileSync(new URL(path, templates), 'utf8').replace(/(^|\s)# .*$/gmu, ''),
+  }));
+
+const findUses = (pattern: RegExp) =>
+  sources.flatMap(({ path, code }) => (code.match(pattern) ?? []).map((use) => `${path}: ${use}`));
+
+test('only with_timeout starts timeout', () => {
+  expect(findUses(/(?<![\w-])timeout ["\d$-]/gu)).toEqual(['functions/01-base/time.sh: timeout -']);
+});
+
+test('no script calls df, stat or sync in a way that waits for every mounted share', () => {
+  expect(findUses(/(?<!-)\bdf -|\bstat -(?!f)|\bsync (?:-- |["$])/gu)).toEqual([]);
+});
+
+test('a path is quoted wherever a message puts it into a command', () => {
+  const command = /\b(?:bash|cd|rm(?: -\w+)?|tar -\w+|-C|-T|--from|--compose-file) /u;
+  const path = /\$\{(?:DATA_DIR|PWD|SELF|STACK_PATH|BACKUP_FILE|archive|file|path)\}/u;
+  expect(findUses(new RegExp(command.source + path.source, 'gu'))).toEqual([]);
 });

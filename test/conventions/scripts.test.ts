@@ -3,7 +3,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { readCalls, unquote } from '../../compiler/bash/calls.ts';
-import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
 import { readChangeList } from '../../compiler/emit/changes/list.ts';
 import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
@@ -13,19 +12,16 @@ import { findChanges, findUnlistedCommands, unwrap } from './changes.ts';
 
 const generated = new URL('../../generated/', import.meta.url);
 
-/** One script of each role, and every undo script, for the example's first recovery host. */
+/** One script of each role. */
 function emitExample(example: string) {
   const text = readFileSync(new URL(`${example}/inventory.json`, generated), 'utf8');
   const parsed = parseInventory(text, example);
   if (!parsed.ok) throw new Error(`${example} is not valid`);
-  const [choice] = listRecoveryCandidates(parsed.inventory);
-  if (choice === undefined) throw new Error(`${example} has no recovery host`);
-  const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
-  const emit = createScriptEmitter(plan, loadTemplates());
-  const samples = new Map(
-    plan.scripts.map((script) => [script.role === 'undo' ? script.path : script.role, script]),
-  );
-  return [...samples.values()].map((script) => emit(script).text);
+  const plan = buildPlan(parsed.inventory);
+  const samples = new Map(plan.scripts.map((script) => [script.role, script]));
+  return [...samples.values()]
+    .map(createScriptEmitter(plan, loadTemplates()).emit)
+    .map(({ text }) => text);
 }
 
 const texts = readdirSync(generated, { withFileTypes: true })
@@ -110,7 +106,7 @@ test('a line has at most 120 columns, not counting messages and inventory values
   const omitText = (quoted: string) => (/^'| /u.test(quoted) ? "''" : quoted);
   const long = unique(texts.flatMap((text) => text.split('\n'))).filter(
     (line) =>
-      !/^#|^ *# (Change|Irreversible): /u.test(line) &&
+      !/^#|^ *# (Change|Irreversible): |^ {2}'\w+\||^declare IRREVERSIBLE=/u.test(line) &&
       line.replace(/'[^']*'|"[^"]*"/gu, omitText).length > 120,
   );
   expect(long).toEqual([]);

@@ -1,7 +1,7 @@
 // What the prompt says about a removal. The jq program runs as it is.
 
 import { expect, test } from 'vitest';
-import { $ } from 'zx';
+import { runJq } from './cases.ts';
 
 test.each([
   [['n2'], true],
@@ -14,6 +14,19 @@ test.each([
   const request = { spec: { nodes: nodes.slice(0, 1) } };
   const plan = { request, hosts: ['host-2'], dropped: ['n2'], actions: [] };
   const input = JSON.stringify({ id: 'db1', spec: { nodes, services } }) + JSON.stringify(plan);
-  const text = await $({ input })`jq -nf templates/functions/15-removal/assess-removal.jq`.text();
+  const text = await runJq('15-removal/assess-removal', input, '-n');
   expect(text.includes('lets service api use ANY node')).toBe(isFreed);
+});
+
+test('nodes and hosts are listed with n2 before n10', async () => {
+  const nodes = [
+    { name: 'n10', host_ids: ['host-1'] },
+    { name: 'n2', host_ids: ['host-10', 'host-9'] },
+  ];
+  const plan = { request: { spec: { nodes: [] } }, hosts: [], dropped: [], actions: [] };
+  const input = JSON.stringify({ id: 'db1', spec: { nodes } }) + JSON.stringify(plan);
+  expect(JSON.parse(await runJq('15-removal/assess-removal', input, '-n')).dropped).toEqual([
+    'db1:n2 on host-9 and host-10',
+    'db1:n10 on host-1',
+  ]);
 });

@@ -12,7 +12,11 @@ test('reports a created and a deleted database with their remedies, and changes 
     'service ls': 'id',
     'service inspect': JSON.stringify(readRecording('swarm-services')),
   };
-  expectExit(await call('start', 'report_database_drift'), 0, 'db1 was created after the backup');
+  expectExit(
+    await call('from-backup', 'report_database_drift'),
+    0,
+    'db1 was created after the backup',
+  );
   expectExit(
     await call('verify', 'verify_databases'),
     75,
@@ -36,7 +40,7 @@ test.each(['swarm', 'systemd'] as const)(
       `[Service]\nExecStart=/usr/bin/patroni ${directory}/${config}\n`,
     );
     expectExit(
-      await call('start', 'report_database_drift'),
+      await call('from-backup', 'report_database_drift'),
       0,
       'database db was created',
       'db1 has no data on host-1',
@@ -47,7 +51,7 @@ test.each(['swarm', 'systemd'] as const)(
 test('an API error does not make deployed databases look new', async () => {
   const { cluster, call } = await startHost();
   cluster.overrides.set('GET /v1/databases', [500, {}]);
-  expectExit(await call('start', 'report_database_drift'), 0, 'could not compare');
+  expectExit(await call('from-backup', 'report_database_drift'), 0, 'could not compare');
 });
 
 test('a database that was deleted after the backup is deleted again only if nothing of it is deployed', async () => {

@@ -30,6 +30,7 @@ const state = describeObject({
   is_replaying: [flag, 'It has WAL left to apply, so it may hold more than it shows.'],
   replay_wait: [text, 'What its replay is waiting for.'],
   commits: [byName(commitTime), 'The times of its latest commits, by transaction ID.'],
+  next_xid: [count, 'The next transaction ID that it would assign.'],
   replicas: [names, 'The instances that stream from it.'],
   slots: [count, 'How many logical replication slots it has.'],
   is_read_only: [flag, 'The scripts have made it refuse writes.'],
@@ -88,6 +89,11 @@ const spock = describeObject({
 const irregularities = describeObject({
   has_discards: [flag, 'Spock has discarded a transaction since the last comparison.'],
   recent_from: [text, 'When the incident or the last comparison began, by its own clock.'],
+  timelines: [
+    z.array(z.strictObject({ timeline: count, history: text })),
+    'The timelines that have begun around the incident, with the checksums of their history files.',
+  ],
+  is_copy: [flag, 'Its data began as a copy, so it has not led the first timeline.'],
   replayed: [z.array(count), 'The range of transaction IDs that it may have applied twice.'],
 });
 
@@ -119,6 +125,7 @@ const instance = describeObject({
   node: [text, 'Its node.'],
   status: [text, 'Its state according to the API.'],
   error: [text, 'Its error according to the API.'],
+  refuses_failover: [flag, 'Its Patroni has the tag nofailover.'],
   is_quarantined: [flag, 'It may not start until its WAL has been checked.'],
   state: [state, 'Where it is in its WAL. Without this, it has not answered.'],
   readiness: [readiness, 'What the next failure would depend on.'],
@@ -142,6 +149,8 @@ const node = describeObject({
   is_held: [flag, 'None of its instances may be promoted yet.'],
   is_promoting: [flag, 'It has a new primary, which has not been compared with all peers.'],
   is_paused: [flag, 'Its Patroni is paused.'],
+  leaders: [byName(text), 'The instance that has led each timeline, as far as Patroni knows.'],
+  checked_timelines: [names, 'The timelines whose promotion has been checked for skipped commits.'],
   is_closed: [flag, 'It rejects clients, because its rebuild is unfinished.'],
   lacks_backup: [flag, 'Its new repository has no backup yet.'],
 });
@@ -151,6 +160,7 @@ const run = describeObject({
   host: [text, 'The host that is asking.'],
   data_dir: [text, 'Its data directory.'],
   voters: [text, 'A line with the name and the client URLs of each voting member.'],
+  has_new_voters: [flag, 'A running Patroni may not have asked etcd for all of them yet.'],
   restart: [text, 'How to restart the instance INSTANCE.'],
   is_from_backup: [flag, 'etcd was restored from a backup.'],
   failed_before: [names, 'The databases and instances that had failed before the recovery.'],
@@ -172,6 +182,7 @@ const verdict = describeObject({
   checked: [byName(text), 'For each node, the time up to which it covers discarded transactions.'],
   notes: [text, 'The repair notes that it covers.'],
   findings: [names, 'What is left to do.'],
+  choices: [names, 'The IDs of the choices that it has left open.'],
   remarks: [names, 'What was compared, and what is left on purpose.'],
   is_unfinished: [flag, 'The comparison has run out of time.'],
 });
@@ -220,6 +231,7 @@ export const databaseFacts = describeObject({
   schema_differences: [names, 'How the schemas of its nodes differ.'],
   schema_id: [text, 'The ID that approves those differences.'],
   accepted_differences: [names, 'The differences that have been approved.'],
+  accepted_findings: [names, 'The identities of the findings that the operator has accepted.'],
   earlier_differences: [names, 'The differences at the previous look.'],
   notes: [names, 'The repair notes on this host, each with its time.'],
   remote_notes: [byName(text), 'The repair notes that other hosts have left in etcd.'],
@@ -231,6 +243,7 @@ export const databaseFacts = describeObject({
   status: [text, 'Of a report: its status in the table.'],
   counts: [names, 'Of a report: its primaries, replicas and subscriptions.'],
   actions: [names, 'Of a report: what --apply does about it.'],
+  failovers: [names, 'Of a report: the failovers that call for a comparison of all tables.'],
   is_settled: [flag, 'Of a report: another look would not help.'],
   has_uncompared_rows: [flag, 'Of a report: nothing has called for a comparison.'],
 });
@@ -262,9 +275,10 @@ const answer = describeObject({
   has_data: [flag, 'It is not running, but its data is on this host.'],
 });
 
-/** Each further input: a round of answers by instance, or that this host cannot query the database at all. */
+/** Each further input: a round of answers by instance, or why this host does not query the database at all. */
 export const holdAnswers = z.union([
   z.object({ is_out_of_reach: z.literal(true) }),
+  z.object({ old_cluster: text }),
   byName(z.preprocess(omitComparisons, answer)),
 ]);
 

@@ -55,7 +55,7 @@ test('a snapshot whose check is killed is not called damaged', async () => {
   const { call } = await startHost();
   const open = (fault: string, size = 544) =>
     call(
-      'prepare',
+      'check',
       `head -c ${size} /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
     );
   // A damaged page can make etcdutl run out of memory, so the checksum has to decide first.
@@ -72,7 +72,7 @@ test.for(['cat', 'gzip'])(
     const { call } = await startHost();
     const open = (fault: string) =>
       call(
-        'prepare',
+        'check',
         `cd "$SCRATCH"; mkdir opened; seq 100000 >snapshot.db; echo key >ca.key
       jq -Rn --arg cluster "$CLUSTER" '{format: "backup/1", $cluster, files: [inputs / "  " | {(last): first}] | add}' \\
         < <(sha256sum snapshot.db ca.key) >manifest.json
@@ -104,7 +104,7 @@ test.for([
 ] as const)('etcdutl exits with %i and says "%s"', async ([status, words, expected, message]) => {
   const { call } = await startHost();
   const result = await call(
-    'prepare',
+    'check',
     `head -c 4096 /dev/zero >"$SCRATCH/backup.db"; ${fail('timeout', status, words)}
     open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
   );
@@ -120,11 +120,11 @@ test.for([
     'IP 192.0.2.1 does NOT match certificate',
   ],
   ['has_interface_with_address 192.0.2.1', 'ip', 2, 'RTNETLINK answers: Network is unreachable'],
-  ['has_support_for_options df', 'df', 1, 'df: unrecognized option: output=avail'],
+  ['has_support_for_options find', 'find', 1, 'find: unrecognized: -printf'],
 ] as const)('%s takes only the known message for a no', async ([question, program, status, no]) => {
   const { call } = await startHost();
   const ask = (words: string) =>
-    call('prepare', `${fail(program, status, words)}; ${question} || echo 'the answer is no'`);
+    call('check', `${fail(program, status, words)}; ${question} || echo 'the answer is no'`);
   expectExit(await ask(no), 0, 'the answer is no');
   expectExit(await ask('surprise'), 1, 'failed: surprise');
 });
@@ -132,14 +132,14 @@ test.for([
 test.for([
   ['192.0.2.1', 'No route to host', 'silent'],
   ['192.0.2.1', 'Connection timed out', 'silent'],
-  ['unknown.example', 'Invalid argument', 'silent'],
+  ['fe80::1', 'Invalid argument', 'silent'],
   ['2001:db8::1', 'Cannot assign requested address', 'silent'],
   ['192.0.2.1', 'Cannot assign requested address', 'failed'],
-  ['unreachable.example', 'No buffer space available', 'failed'],
+  ['192.0.2.1', 'No buffer space available', 'failed'],
 ] as const)('a connection to %s that ends with "%s" is %s', async ([address, error, answer]) => {
   const { call } = await startHost();
   const connect = fail('timeout', 1, `bash: connect: ${error} /dev/tcp/${address}/2379: ${error}`);
-  const result = await call('prepare', `${connect}; probe_port ${address}:2379 || echo failed`);
+  const result = await call('check', `${connect}; probe_port ${address}:2379 || echo failed`);
   expectExit(result, 0, new RegExp(`^${answer}$`, 'mu'));
 });
 
@@ -152,7 +152,7 @@ test.for([
 ] as const)('a server whose request ends with %s (curl %i) is %s', async ([, status, answer]) => {
   const { call } = await startHost();
   const probe = 'probe_api https://192.0.2.1:3000 || echo failed';
-  const result = await call('prepare', `${fail('with_timeout', status, '')}; ${probe}`);
+  const result = await call('check', `${fail('with_timeout', status, '')}; ${probe}`);
   expectExit(result, 0, new RegExp(`^${answer}$`, 'mu'));
 });
 
@@ -162,13 +162,13 @@ test.for([
 ] as const)('a file whose header gives age the error "%s" is %s', async ([error, answer]) => {
   const { call } = await startHost();
   const outcome = `has_decoder_expected_outcome 1 'age: error: failed to read header: ${error}'`;
-  expectExit(await call('prepare', `${outcome} && echo damaged || echo unread`), 0, answer);
+  expectExit(await call('check', `${outcome} && echo damaged || echo unread`), 0, answer);
 });
 
 test('a damaged file is found whatever its name says', async () => {
   const { call } = await startHost();
   const result = await call(
-    'prepare',
+    'check',
     `cd "$SCRATCH"; echo a >'permission denied'; sha256sum 'permission denied' >sums; echo b >'permission denied'
     has_listed_checksums . sums || echo damaged`,
   );
@@ -179,7 +179,7 @@ test('a server whose etcd cannot be read is not taken for one of another cluster
   const { call } = await startHost();
   const find = (words: string) =>
     call(
-      'prepare',
+      'check',
       `probe_etcd_servers() { :; }; get_other_servers_in_state() { echo "\${OTHER_SERVERS[0]}"; }
       ${fail('get_published_recovery_id', 1, words)}; find_server_in_restored_cluster plan-1; echo none`,
     );

@@ -38,7 +38,7 @@ async function runRemoval(seed: number): Promise<void> {
   cluster.progress = { n1: { n3: 900, n2: 1 }, n2: { n3: 900, n1: 2 } };
   const { result, getPid, untilPrinted } = launch('remove-host-3', '--apply');
   const waitForExit = (ms: number) => Promise.race([result, sleep(ms, undefined, { ref: false })]);
-  await untilPrinted('remove-host-3');
+  await untilPrinted('5-remove.sh');
   if ((await waitForExit(below('delay', 10_000))) === undefined) {
     try {
       endings[ending].send(getPid());

@@ -18,7 +18,10 @@ test.each(readCases<Facts>('holds'))('$name', async ({ name, why, facts }) => {
   const observed = node + JSON.stringify(facts.answers);
   const verdict = await runJq('12-promotion/decide-hold', observed, '-n', ...options);
   const { outcome, may_settle } = JSON.parse(verdict);
-  const advice = await runJq('12-promotion/describe-hold', verdict, ...options);
+  const advice =
+    outcome === 'diverged'
+      ? await runJq('12-promotion/describe-choice', verdict, '-n', '--arg', 'control_host', '')
+      : await runJq('12-promotion/describe-hold', verdict, ...options);
   expect(why).toMatch(/\w/u);
   await expect(
     `# ${why}\n${outcome}${may_settle ? ', after waiting' : ''}\n${advice}`,

@@ -9,7 +9,6 @@ import { dirname, join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished } from 'vitest';
 import { $ } from 'zx';
-import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
 import { findShellError } from '../../compiler/drill/shell-errors.ts';
 import { createScriptEmitter, type EmittedFile } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
@@ -30,7 +29,13 @@ interface Site {
   readonly repairRows?: boolean;
 }
 
-function emitScript({ orchestrator, ...settings }: Site, name: string): EmittedFile {
+/** Tests name a script by its role, followed by its target if it has one, as in `remove-host-3`. */
+function parseName(name: string) {
+  const [, role = '', target] = /^(.*?)(?:-(host-\d))?$/u.exec(name) ?? [];
+  return { role, options: target === undefined ? [] : ['--target', target] };
+}
+
+function emitScript({ orchestrator, ...settings }: Site, role: string): EmittedFile {
   const hosts = [1, 2, 3].map((n) => ({
     id: `host-${n}`,
     addresses: [`192.0.2.${n}`],
@@ -47,19 +52,19 @@ function emitScript({ orchestrator, ...settings }: Site, name: string): EmittedF
     }),
     'inventory.json',
   );
-  const choice = parsed.ok && listRecoveryCandidates(parsed.inventory)[0];
-  if (!parsed.ok || !choice) throw new Error(`invalid inventory: ${JSON.stringify(parsed)}`);
-  const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
-  const script = plan.scripts.find(({ path }) => path.endsWith(`${name}-on-host-1.sh`));
-  if (script === undefined) throw new Error(`the plan has no script ${name}`);
-  return createScriptEmitter(plan, templates)(script);
+  if (!parsed.ok) throw new Error(`invalid inventory: ${JSON.stringify(parsed)}`);
+  const plan = buildPlan(parsed.inventory);
+  const script = plan.scripts.find((each) => each.role === role);
+  if (script === undefined) throw new Error(`the plan has no script ${role}`);
+  return createScriptEmitter(plan, templates).emit(script);
 }
 
 const emittedScripts = new Map<string, EmittedFile>();
 
 function getScript(site: Site, name: string): EmittedFile {
-  const key = JSON.stringify([site, name]);
-  const script = emittedScripts.get(key) ?? emitScript(site, name);
+  const { role } = parseName(name);
+  const key = JSON.stringify([site, role]);
+  const script = emittedScripts.get(key) ?? emitScript(site, role);
   emittedScripts.set(key, script);
   return script;
 }
@@ -76,7 +81,8 @@ sleep() {
 const machineChecks = `
 require_host_and_etcd_credentials() { :; }
 etcd_http_request() { false; }
-require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD:-}"; }
+find_local_host() { echo host-1; }
+require_restored_cluster() { RUN_DIR=plan-recovery/run RECOVERY_ID=run.1 ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD:-}"; }
 `;
 
 export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
@@ -151,7 +157,7 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     const { file, script } =
       name === 'repair' && functions === '' ? repair : install(name, fakeClock + functions);
     const earlierCommands = cluster.commands.length;
-    const command = ['bash', file, ...args];
+    const command = ['bash', file, ...parseName(name).options, ...args];
     const argv = typed === '' ? command : ['script', '-qec', command.join(' '), '/dev/null'];
     const running = $({ nothrow: true, quiet: true, input: typed, detached: true })`${argv}`;
     const result = Promise.resolve(running).then(({ exitCode, stdout, stderr }) => {
@@ -190,8 +196,10 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     },
     /** Runs one function of a script. */
     call(name: string, functionName: string, typed = '') {
-      const functions = `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`;
-      return launch(name, functions, ['--apply'], typed).result;
+      const preflight = 'preflight() { require_restored_cluster; }';
+      return name === 'check'
+        ? launch(name, `${preflight}; present_plan() { ${functionName}; exit 0; }`, []).result
+        : launch(name, `${preflight}; apply() { ${functionName}; }`, ['--apply'], typed).result;
     },
   };
 }

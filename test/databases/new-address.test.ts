@@ -8,7 +8,7 @@ const config = 'instances/db1-n1-689qacsi/configs/patroni.yaml';
 test('a running instance is restarted once its configuration has the new address', async () => {
   const { cluster, call, read, write } = await startHost();
   const repoint = () =>
-    call('rewrite', 'set_host_address host-2 198.51.100.2; update_all_patroni_addresses');
+    call('new-address', 'set_host_address host-2 198.51.100.2; update_all_patroni_addresses');
   write(config, 'etcd3:\n  hosts:\n  - 127.0.0.2:2379\n  - 127.0.0.20:2379\n');
   expectExit(await repoint(), 0);
   expectExit(await repoint(), 0);

@@ -10,7 +10,7 @@ async function startNewSwarm() {
   useInstalledJq();
   for (const host of cluster.hosts.slice(0, 2)) host.cohort.member_id = `new-${host.id}`;
   cluster.docker['node ls'] = 'new-host-1\nnew-host-2';
-  return { cluster, restore: () => call('start', 'restore_database_services') };
+  return { cluster, restore: () => call('new-swarm', 'restore_database_services') };
 }
 
 const service = (Name: string, host: string, Replicas: number) => ({

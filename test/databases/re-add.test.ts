@@ -81,7 +81,7 @@ test('a new node stays closed until it is verified, and its services wait for th
     75,
     /WARNING: database db1: replication from n2 to n1 is down/u,
     'db1:n2 stays closed',
-    '--skip-verification db1',
+    '--open-node db1=n2',
   );
   expect(cluster.bodies[0]?.spec).toMatchObject({
     nodes: [{}, {}, { name: 'n2', port: 0, pg_hba_conf: [closingRule, ...rules, portComment] }],
@@ -101,6 +101,23 @@ test('a new node stays closed until it is verified, and its services wait for th
   expect(flushes).toHaveLength(2 + 3 + 3);
   expectExit(await reAdd(), 0, 'Already done');
   expect(cluster.changes).toEqual([update, opening]);
+});
+
+test('only --open-node opens a node that fails its checks, and its rows are compared later', async () => {
+  const { cluster, reAdd, run, call, read } = await replaceHost2();
+  cluster.postgres['db1-n1-689qacsi'] = { received: { n2: { lsn: 0 } } };
+  const others = ['--skip-verification', 'db1', '--open-node', 'db1=n3'];
+  expectExit(await reAdd(...others), 75, 'db1:n2 stays closed', 'add --open-node db1=n2');
+  expect(cluster.changes).toEqual([update]);
+  expectExit(await reAdd('--open-node', 'db2=n2'), 64, 'db2');
+
+  const option = ['--open-node', 'db1=n2', '--no-verification'];
+  expectExit(await run('re-add-host-2', ...option), 3, 'opening db1:n2 unchecked');
+  expect(read('plan-recovery/closed/db1')).toBe('n2\n');
+  expectExit(await reAdd(...option), 0, 'db1:n2 opens unchecked', 'Opening db1:n2');
+  expect(cluster.changes).toEqual([update, opening]);
+  const verdict = await call('verify', 'get_comparison_result db1');
+  expectExit(verdict, 0, '"is_total":true', 'n2 was opened unchecked');
 });
 
 test('a slow copy is waited for, and a failed opening is repeated without another copy', {
@@ -484,15 +501,20 @@ test('refuses a host that has not joined', async () => {
 });
 
 test('rebuilds the node of the recovery host only if its data is gone', async () => {
-  const { cluster, run, loseInstanceData } = await startHost();
+  const { cluster, run, loseInstanceData, write } = await startHost();
   cluster.samples = [readRecording('healthy-three-nodes')];
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 5 } };
   expectExit(await run('re-add-host-1'), 0, 'Already done');
   loseInstanceData();
   cluster.overrides.set('GET /v1/openapi.json', [404, {}]);
-  expectExit(await run('re-add-host-1', '--apply'), 78, '--writes-paused');
+  expectExit(await run('re-add-host-1', '--apply'), 78, 'add --data-lost db1');
+  // A machine that was new in a recovery that has finished may have an unmounted disk like any other.
+  write('plan-recovery/run/new-machine');
+  write('plan-recovery/run/verify.host-1.done');
+  expectExit(await run('re-add-host-1', '--apply'), 78, 'add --data-lost db1');
+  expectExit(await run('re-add-host-1', '--apply', '--data-lost', 'db1'), 78, '--writes-paused');
   expectExit(
-    await run('re-add-host-1', '--apply', '--writes-paused'),
+    await run('re-add-host-1', '--apply', '--data-lost', 'db1', '--writes-paused'),
     0,
     'node n1, copied from n2',
   );
@@ -515,7 +537,7 @@ test('adds nothing while the host, or another host of the database, is down', as
 
 test('does not rebuild the recovery host from survivors that still differ, or from unreadable state', async () => {
   const { cluster, run, loseInstanceData } = await startHost();
-  const rebuild = () => run('re-add-host-1', '--apply', '--writes-paused');
+  const rebuild = () => run('re-add-host-1', '--apply', '--data-lost', 'db1', '--writes-paused');
   loseInstanceData();
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 4 } };
   cluster.plans = [heldPlan];
@@ -541,7 +563,7 @@ test('warns if a survivor may not have room for the WAL that it retains', {
   expectExit(await run('re-add-host-2'), 3, 'could not check the free disk space of db1-n1');
 });
 
-test('on systemd, queries of one instance do not share certificate files', async () => {
+test('on systemd, queries of one instance do not share certificate files, and no key has a colon in its path', async () => {
   const { cluster, call, directory, read } = await startHost('systemd');
   storeCertificates(cluster);
   rmSync(join(directory, 'bin/psql'));
@@ -550,6 +572,8 @@ test('on systemd, queries of one instance do not share certificate files', async
   const ask = 'ask_instance db1 db1-n1-689qacsi app sql';
   expectExit(await call('promote', `${ask} & ${ask} & wait`), 0);
   expect(new Set(read('keys').trim().split('\n')).size).toBe(2);
+  await call('promote', `job() { ${ask} || true; }; start_job job db1:n1; wait_for_jobs`);
+  expect(read('keys')).toMatch(/^(?:[^:\n]+\n){3}$/u);
 });
 
 test("an instance's address is read from etcd once, and again after an update", async () => {

@@ -113,9 +113,12 @@ test('--also leaves a host that is up in its databases', async () => {
   expect(cluster.changes).toEqual([update, removal]);
 });
 
-test('a recovery host without its instance data leaves in the same update', async () => {
-  const { cluster, remove, loseInstanceData } = await loseHost2();
+test('a new recovery host leaves in the same update, and no other does', async () => {
+  const { cluster, remove, loseInstanceData, write } = await loseHost2();
   loseInstanceData();
+  expectExit(await remove('--data-lost', 'db11'), 78, 'add --data-lost db1');
+  expect(cluster.changes).toEqual([]);
+  write('plan-recovery/run/new-machine');
   expectExit(await remove(), 0, 'db1 has no data on host-1', 'dropping n1, n2');
   expect(cluster.changes).toEqual([`${update}&remove_host=host-1`, removal]);
 });

@@ -2,6 +2,7 @@
 # Stands in for etcdctl, docker and psql: sends its arguments to the test and prints the answer.
 # It speaks HTTP itself, because starting curl for every call takes longer than the call.
 LC_ALL=C # lengths in bytes
+if [[ "${0##*/} $*" == 'pg_dump --version' ]]; then echo 'pg_dump (PostgreSQL) 99.0' && exit; fi # newer than any real one
 input=''
 if [[ "${*: -2:1}" == 'put' || " $* " == *' txn '* ]]; then input=$(cat && echo .); fi
 input="${input%.}"

@@ -210,7 +210,7 @@ test('a recovery host without its instance data is told how to rebuild it', {
   const stopped = readRecording<{ databases: [Database] }>('new-swarm-list').databases[0].instances;
   cluster.database.instances.splice(0, 1, ...stopped.slice(0, 1));
   loseInstanceData();
-  expectExit(await verify(), 75, 'rebuild it with bash recover.sh --database db1');
+  expectExit(await verify(), 75, 'rebuild it with bash recover.sh --data-lost db1');
 });
 
 test('phase 4 does not record an unreadable database list as empty', async () => {
@@ -258,13 +258,48 @@ test('a table that could not be compared after a loss is noted', async () => {
   expect(cluster.etcd.has('plan-recovery/losses/db1/n1')).toBe(true);
 });
 
+test('all tables are compared after a failover that Patroni has made by itself, but only once', async () => {
+  const { cluster, verify, findId } = await startWith('healthy-three-nodes');
+  const irregularities = { is_copy: true, timelines: [{ timeline: 2, history: 'abc' }] };
+  cluster.postgres[findId('n1')] = { state: { timeline: 2 }, irregularities };
+  cluster.etcd.set(
+    '/patroni/db1:n1/history',
+    `[[1,100,"","2026-11-03T02:00:00","${findId('n1')}"]]`,
+  );
+  cluster.plans = [null];
+  expectExit(await verify(), 75, /db1 +NOT VERIFIED/u);
+  expect(cluster.etcd.has('plan-recovery/timelines/db1:n1/abc')).toBe(false);
+
+  expectExit(await verify(), 0, 'Patroni has failed over by itself', /db1 +ok/u);
+  expect(cluster.commands.findLast((text) => text.includes('"is_total"'))).toContain(
+    '"is_total":true',
+  );
+  expectExit(await verify(), 0, /db1 +ok/u, 'no rows were compared in this step');
+});
+
+test('an acceptance does not cover other rows that are described in the same words', async () => {
+  const { cluster, call, verify } = await startWith('healthy-three-nodes');
+  const differIn = (id: string) => {
+    const choices = [{ id, source: 'n3', counts: [{ node: 'n1', deletes: 1 }] }];
+    cluster.plans = [{ questions: [{ table: 'public.t', rows: 1, choices }] }];
+  };
+  differIn('0a1b2c3d');
+  const { output } = await call('verify', 'OPTIONS[--compare]=db1; verify_databases');
+  const id = /recover\.sh --accept (\w+)/u.exec(output)?.[1];
+  differIn('0a1b2c3d');
+  const accept = `OPTIONS[--accept]=${id}; verify_databases`;
+  expectExit(await call('verify', accept), 0, /db1 +REPAIR .* accepted: the nodes differ/u);
+  differIn('4e5f6a7b');
+  expectExit(await verify(), 0, /db1 +REPAIR .*\d {2,}the nodes differ/u, '--accept');
+});
+
 test('an instance that a paused Patroni has not started is named as that', {
   tags: ['exhaustive'],
 }, async () => {
   const { cluster, call } = await startHost();
   cluster.postgres['db1-n2-9ptayhma'] = null;
   cluster.etcd.set('/patroni/db1:n2/config', JSON.stringify({ pause: true }));
-  expectExit(await call('verify', 'verify_databases'), 75, 'run patronictl resume on host-2');
+  expectExit(await call('verify', 'verify_databases'), 75, 'resume it on host-2');
 });
 
 test('the answer for a schema of 5,000 tables is read in seconds', async () => {

@@ -82,11 +82,18 @@ test('a host that the operator retires is not missed, although a new machine was
   expect(output).not.toContain('is not back');
 });
 
-test('old servers that are powered on together are reported as split brain', async () => {
+test('the start guard holds old servers back, and split brain is reported once it cannot', async () => {
   const { status, output } = await typeInDrill(
     [getInventory('systemd')],
-    ['bash recover.sh --yes --fenced host-2,host-3', 'drill power-on host-2 host-3'],
+    [
+      'bash recover.sh --yes --fenced host-2,host-3',
+      'drill power-on host-2 host-3',
+      'ssh host-2',
+      'drill power-off host-1',
+      'drill power-on host-1',
+    ],
   );
+  expect(output).toContain('host-3 is on, and its Control Plane is not serving');
   expect(output).toMatch(/Done unsafely:\n {2}- split brain/u);
   expect(status).toBe(1);
 });

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { stripVTControlCharacters } from 'node:util';
 import { onTestFinished } from 'vitest';
 
-export const drillCommand = ['node', '--import', 'tsx', 'compiler/cli.ts', 'drill'];
+export const drillCommand = ['node', 'compiler/cli.ts', 'drill'];
 
 const prompt = /(?:\(drill\) \S+# |\]: |\? Type \S+: |To confirm, type \S+:\n)$/u;
 

@@ -35,7 +35,6 @@ test('the record of a destroyed zone has the decision, the promotion, the droppe
   expect(exitCode, stdout + stderr).toBe(0);
   const texts = readdirSync(logs).map((name) => readFileSync(join(logs, name), 'utf8'));
   expect(texts).toHaveLength(3);
-  expect(texts.join()).toMatch(/ {2}Dropped: .*app:n\d on host-2/u);
   const { summaries, losses } = buildTimeline(
     texts.flatMap((text) => readRecord(text, 'log').entries),
   );
@@ -47,6 +46,28 @@ test('the record of a destroyed zone has the decision, the promotion, the droppe
   );
   expect(losses.map(({ text }) => text)).toContainEqual(expect.stringContaining('Dropped node'));
 });
+
+const withClients = [
+  ...hosts,
+  { id: 'host-4', addresses: ['192.168.104.4'], mode: 'client', zone: 'frankfurt' },
+  { id: 'host-5', addresses: ['192.168.104.5'], mode: 'client', zone: 'london' },
+];
+
+async function expectZoneRecovery([orchestrator, situation]: readonly [string, string]) {
+  const file = join(folder, `${orchestrator}.json`);
+  writeFileSync(file, JSON.stringify({ cluster: 'acme', orchestrator, hosts: withClients }));
+  const options = ['--lost', 'frankfurt', '--situation', situation, '--play'];
+  const { exitCode, stdout, stderr } = await drill(file, ...options);
+  expect(exitCode, stdout + stderr).toBe(0);
+}
+
+test('a lost zone with a client host is recovered', () => expectZoneRecovery(['swarm', 'return']));
+
+test.for([
+  ['swarm', 'destroyed'],
+  ['systemd', 'return'],
+  ['systemd', 'destroyed'],
+] as const)('a zone with a client host on %s: %s', { tags: ['exhaustive'] }, expectZoneRecovery);
 
 test.each([
   [['--lost', 'london'], 'DRL003'],

@@ -5,9 +5,9 @@ set -uo pipefail
 export LC_ALL=C
 readonly debian_11="$1"
 readonly DATA="${WORK}/hosts/host 1" bundle="${WORK}/bundle"
-readonly prepare="${bundle}/01-prepare-on-host-1.sh" restore="${bundle}/02-restore-on-host-1.sh"
-readonly rewrite="${bundle}/03-rewrite-on-host-1.sh" start="${bundle}/04-start-on-host-1.sh"
-readonly undo="${bundle}/undo/undo-on-host-1.sh" rehearse="${bundle}/before/rehearse-on-host-1.sh"
+readonly prepare="${bundle}/host-1/1-prepare.sh" restore="${bundle}/host-1/2-restore.sh"
+readonly rewrite="${bundle}/host-1/3-rewrite.sh" start="${bundle}/host-1/4-start.sh"
+readonly undo="${bundle}/rollback.sh" rehearse="${bundle}/before/rehearse.sh"
 readonly -a fenced=(--fenced 'host-2,host-3')
 # An operator's environment, which must have no effect.
 launcher=(env HTTPS_PROXY=http://127.0.0.1:9 DOCKER_HOST=tcp://127.0.0.1:9 TMPDIR=/nowhere POSIXLY_CORRECT=1
@@ -85,16 +85,17 @@ test_healthy_cluster() {
   check 'nothing was written' test ! -e "${DATA}/plan-recovery"
 }
 
+# This machine has the addresses of all three members, so the scripts that serve any host need --host.
 test_rehearsal() {
   local key
   start_api
   rm -- "${WORK}/swarm/leaderless"
-  expect_exit 0 'a backup is saved' "${bundle}/before/snapshot-on-host-1.sh" --apply
+  expect_exit 0 'a backup is saved' "${bundle}/before/backup.sh" --host host-1 --apply
   for key in 1 2 3; do ctl put "/known/${key}" "value ${key}" >/dev/null; done
-  expect_exit 0 'a rehearsal passes next to the running cluster' "${rehearse}" --apply
+  expect_exit 0 'a rehearsal passes next to the running cluster' "${rehearse}" --host host-1 --apply
   expect_text ' 3 writes '
   expect_equal passed "$(get_rehearsal_result)" 'its result is recorded'
-  bash "${rehearse}" --apply >"${WORK}/output" 2>&1 &
+  bash "${rehearse}" --host host-1 --apply >"${WORK}/output" 2>&1 &
   until [[ -d "${DATA}/plan-recovery/rehearsing" ]] || ! kill -0 "$!"; do sleep 0.05; done
   kill "$!"
   wait "$!"
@@ -123,7 +124,7 @@ test_recovery() {
   expect_text '--fenced host-2,host-3'
   expect_exit 78 'phase 1 refuses without fencing' "${prepare}" --apply
   expect_exit 78 'an outdated bundle finds an unknown server in the stored data' \
-    "${WORK}/outdated/${prepare##*/}" --apply --fenced host-2,host-9
+    "${WORK}/outdated/host-1/1-prepare.sh" --apply --fenced host-2,host-9
   expect_text 'host-3 is a server of this cluster'
   expect_exit 0 'phase 1' "${prepare}" --apply "${fenced[@]}"
   expect_text 'Retrying on the copy without'
@@ -141,7 +142,7 @@ test_recovery() {
   test_returning_members
   expect_restored_data 40
   kill_members 1
-  expect_exit 0 'rollback' "${undo}" --apply
+  expect_exit 0 'rollback' "${undo}" --host host-1 --apply
   expect_equal "${original}" "$(get_checksums)" 'the rollback restores every byte'
 }
 
@@ -189,7 +190,7 @@ test_power_cuts() {
 
 test_damaged_data() {
   local wal
-  expect_exit 0 'rollback' "${undo}" --apply
+  expect_exit 0 'rollback' "${undo}" --host host-1 --apply
   wal=$(find "${DATA}/etcd/member/wal" -name '*.wal' | sort | head -n 1)
   dd of="${wal}" bs=1 seek=40 conv=notrunc status=none <<<'damage'
   expect_exit 78 'phase 1 refuses a damaged log' "${prepare}" --apply "${fenced[@]}"

@@ -54,7 +54,7 @@ export function createWorkspace(): void {
     fs.rmSync(join(workspace, path), { recursive: true, force: true });
   }
   execFileSync('bash', ['test/scripts/quick-jq.sh']);
-  execFileSync('node', ['--import', 'tsx', 'test/tools/build.ts']);
+  execFileSync('node', ['test/tools/build.ts']);
   for (const path of copied) {
     fs.cpSync(path, join(workspace, path), { recursive: true });
   }
@@ -89,7 +89,7 @@ export function createWorkspace(): void {
       (umask 0; echo "$BATS_TEST_FILENAME" >"$WORLD.guards"; echo "$DISABLED_GUARD" >"$WORLD.disabled")
     fi\n`,
   );
-  execFileSync('node', ['--import', 'tsx', 'test/goldens.ts', '--bundles', '.cache/bundles'], {
+  execFileSync('node', ['test/goldens.ts', '--bundles', '.cache/bundles'], {
     cwd: workspace,
   });
 }

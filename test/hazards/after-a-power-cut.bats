@@ -41,10 +41,10 @@ expire_swarm_certificate() {
 }
 
 @test "a read-only /etc on systemd" {
-  world_before systemd/01-prepare-on-host-1.sh
+  world_before systemd/host-1/1-prepare.sh
   mkdir -p "${WORLD}/disk/host-1/etc/systemd/system"
   mount_read_only host-1 /etc
-  refused 78 '/etc/systemd/system is read-only' systemd/01-prepare-on-host-1.sh
+  refused 78 '/etc/systemd/system is read-only' systemd/host-1/1-prepare.sh
   refute_drastic_advice
 }
 
@@ -78,7 +78,7 @@ write_stack_file() {
   assert_not_ran 'docker service scale'
   refused 78 'is constrained to the host name db1' "${prepare}" # the Swarm has a leader now
   grep -o 'docker service update [^;]*' <<<"${output}" >"${WORLD}/tmp/fix"
-  run_function "${prepare}" "$(<"${WORLD}/tmp/fix")"
+  run_function "${three}/rare/new-swarm.sh@host-1" "$(<"${WORLD}/tmp/fix")"
   applied "${prepare}" "${fenced[@]}"
 }
 

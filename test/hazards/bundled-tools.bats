@@ -11,7 +11,7 @@ setup_file() {
   done
   cp -- "${WORLD_SUITE}/tools/"{age,jq} "${tools}/"
   printf '#!/bin/sh\necho ace version 2.1.0\n' >"${tools}/ace"
-  "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
+  "${TEST_HOME}/tools/node" "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
     "${BATS_FILE_TMPDIR}/bundles/${three}"
   # The tools here are for amd64, whatever this computer is.
   # shellcheck disable=SC2016 # for the stand-in's shell
@@ -47,7 +47,7 @@ setup() {
 }
 
 @test "the tools are hashed again if their change times cannot be read" {
-  sed -i "s/stat -L -c '%n %d/false &/" "${GENERATED}/${three}/"*.sh
+  sed -i "s/describe_file '%p %D/false &/" "${GENERATED}/${three}/"*.sh
   sed -i '/\.sh$/d' "${GENERATED}/${three}/SHA256SUMS"
   recover host-1 --status --verbose
   assert_ended 3
@@ -99,7 +99,7 @@ setup() {
   cp -a -- "${BATS_FILE_TMPDIR}/tools" "${tools}"
   printf '#!/bin/sh\necho "Operation not permitted" >&2\nexit 126\n' >"${tools}/jq"
   rm -r -- "${GENERATED:?}/${three}"
-  "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${WORLD_SUITE}/bundles/${three}" "${tools}" "${GENERATED}/${three}"
+  "${TEST_HOME}/tools/node" "${TEST_HOME}/scripts/with-tools.ts" "${WORLD_SUITE}/bundles/${three}" "${tools}" "${GENERATED}/${three}"
   recover host-1 --yes "${fenced[@]}"
   assert_ended 69
   assert_output --partial "cannot execute ${TOOLS}/jq: Operation not permitted"
@@ -118,9 +118,9 @@ setup() {
   GENERATED="${WORLD_SUITE}/bundles" WORLD_INTACT=yes build_world "${three}"
   mkdir -p "${GENERATED}" "${WORLD}/run/host-1/systemd/system"
   cp -a -- "${BATS_FILE_TMPDIR}/bundles/${three}" "${GENERATED}/"
-  applied "${three}/before/install-timer-on-host-1.sh"
+  applied "${three}/before/install-timer.sh@host-1"
   rm -rf -- "${GENERATED:?}"
-  run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/snapshot-on-host-1.sh --apply --verbose
+  run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/backup.sh@host-1 --apply --verbose
   assert_ended 0
   assert_output --partial 'Using the bundled tools in /usr/local/lib/plan-acme-host-1/tools/amd64'
 }

@@ -56,11 +56,26 @@ issue_certificate() {
 @test "a bare snapshot cannot be restored without the certificates" {
   build_world total-loss
   rm -- "${WORLD}/disk/node-1/${data}/certificates/ca.crt"
-  refused 78 'ca.crt' total-loss/01-prepare-on-node-1.sh
+  refused 78 'ca.crt' total-loss/node-1/1-prepare.sh
 }
 
 @test "a returning host with another cluster's CA is refused" {
   world_before "${reattach}"
   cp -- "${WORLD_SUITE}/ca/stranger.crt" "${WORLD}/disk/host-2/${data}/certificates/ca.crt"
   refused 78 'failed: tls: failed to verify certificate' "${reattach}"
+}
+
+@test "a backup that fails on a bad certificate prints the command that puts the good one back" {
+  local backup="${three}/before/backup.sh@host-1"
+  WORLD_INTACT=yes build_world "${three}"
+  applied "${backup}"
+  cp -- "${WORLD_SUITE}/ca/stranger.crt" "$(here certificates/etcd-user.crt)"
+  fault 'etcdctl *--*' fail '1 Error: context deadline exceeded'
+  fault 'curl */health*' fail '35 curl: (35) tlsv1 alert unknown ca'
+  fails 78 'etcd-user.crt is not valid' "${backup}"
+  refute_output --partial -- '--from'
+  sed -n 's/.*Fix: .*as root: //p' <<<"${output}" | sed "s,'/,'${WORLD}/disk/host-1/,g" | bash -e
+  cmp "${WORLD_SUITE}/ca/host-1/etcd-user.crt" "$(here certificates/etcd-user.crt)"
+  clear_faults
+  applied "${backup}"
 }

@@ -4,8 +4,8 @@ load ../scripts/case
 
 @test "0.6: a host that has databases is not removed" {
   export WORLD_GENERATION=0.6
-  world_for guide-rejoin 05-remove-host-2-on-host-1.sh
-  refused 78 'requires Control Plane 0.7' guide-rejoin/05-remove-host-2-on-host-1.sh
+  world_for guide-rejoin host-1/5-remove.sh:host-2
+  refused 78 'requires Control Plane 0.7' guide-rejoin/host-1/5-remove.sh:host-2
 }
 
 # bats test_tags=exhaustive
@@ -30,14 +30,14 @@ load ../scripts/case
 # bats test_tags=exhaustive
 @test "0.6: a survivor whose old etcd is still running is removed and joined" {
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
-  world_for "${five}" 05-reattach-on-eu-2.sh
-  refused 78 'older than 0.7' "${five}/05-reattach-on-eu-2.sh"
+  world_for "${five}" eu-2/6-reattach.sh
+  refused 78 'older than 0.7' "${five}/eu-2/6-reattach.sh"
   assert_fix 'recover.sh --replace eu-2'
   # Its Docker has not yet learned that the service was scaled down.
   set_state host/eu-2/cp stuck
   in_world event 20 container-gone eu-2
-  applied "${five}/if-needed/01-remove-eu-2-on-eu-1.sh"
+  applied "${five}/eu-1/5-remove.sh:eu-2"
   assert_line --regexp 'Waiting for .*eu-2'
-  applied "${five}/if-needed/05-join-on-eu-2.sh"
+  applied "${five}/eu-2/6-join.sh"
   assert_equal "$(members_now | cut -d '|' -f 1,2,5 | sort)" $'started|eu-1|false\nstarted|eu-2|false'
 }

@@ -111,7 +111,7 @@ done
   world_before "${restore}"
   printf 'x' >>"$(here etcd/member/wal)/0000000000000000-0000000000000000.wal"
   refused 78 'has changed since phase 1' "${restore}"
-  assert_output --partial 'run 01-prepare-on-host-1.sh again'
+  assert_output --partial 'run host-1/1-prepare.sh again'
   applied "${prepare}" "${fenced[@]}"
   applied "${restore}"
 }
@@ -133,7 +133,7 @@ done
 @test "a mount is found in a data directory whose path has a space" {
   build_world "${five}"
   printf '%s\n' "${WORLD}/tmp /srv/pgedge\\040data/control-plane/etcd/member/wal" >"${WORLD}/mounts"
-  refused 78 'mount point at: etcd/member/wal' "${five}/01-prepare-on-eu-1.sh"
+  refused 78 'mount point at: etcd/member/wal' "${five}/eu-1/1-prepare.sh"
 }
 
 @test "the data directory may be a symlink, and a mount behind it is still found" {

@@ -11,8 +11,8 @@ load ../scripts/case
   chmod -R a+rX "${WORLD_SUITE}"/{bin,tools,world,bundles/"${three}"}
   run on_machine host-1 -c 'exec setpriv --reuid=65534 --clear-groups bash "$0" --apply' "${SCRIPT}"
   assert_refuses 77 'must run as root'
-  run on_machine host-1 -c 'exec setpriv --reuid=65534 --clear-groups bash "$0" --yes' "${SCRIPT%/*}/recover.sh"
-  assert_refuses 77 "sudo bash ${SCRIPT%/*}/recover.sh --yes"
+  run on_machine host-1 -c 'exec setpriv --reuid=65534 --clear-groups bash "$0" --yes' "${SCRIPT%/*/*}/recover.sh"
+  assert_refuses 77 "sudo bash ${SCRIPT%/*/*}/recover.sh --yes"
 }
 
 @test "bash -x does not reveal passwords" {

@@ -49,7 +49,7 @@ load ../scripts/case
 @test "backups never take the space that a recovery would need" {
   WORLD_INTACT=yes build_world "${three}"
   set_state free 100000
-  refused 78 'MiB free' "${three}/before/snapshot-on-host-1.sh"
+  refused 78 'MiB free' "${three}/before/backup.sh@host-1"
 }
 
 @test "a database at its quota is defragmented, however long that takes, and its alarm is disarmed" {

@@ -77,12 +77,87 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
 }
 
-@test "a running machine is reported on systemd with quorum too, and an unattended removal goes on" {
+@test "an unattended run does not drop the node of a host that has booted, unless an option says so" {
+  world_after "${reattach}"
+  switch_on host-3
+  pass_time 20
+  recover host-1 --yes --replace host-3
+  assert_refuses 78 'host-3 is NOT OFF: its old node is ready'
+  assert_fix 'add --remove-running host-3'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
+  recovered host-1 'Log in to host-3' --replace host-3 --remove-running host-3
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2'
+}
+
+@test "an unattended removal stops if the machine boots after the preflight checks" {
+  world_after "${reattach}"
+  fault 'mkdir -p -- *specs.new' run 'switched_on host-3; tick 20' 1
+  recover host-1 --yes --replace host-3
+  assert_failure
+  assert_fix 'add --remove-running host-3'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
+}
+
+@test "on systemd, a running Postgres stops an unattended removal, and a replacement machine does not" {
+  local script='plain-systemd/host-1/5-remove.sh:host-3'
   compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   WORLD_INTACT=yes build_world plain-systemd
   in_world stop_unit host-3
-  applied plain-systemd/if-needed/02-remove-host-3-on-host-1.sh --quorum-intact
+  fails 78 'host-3 is NOT OFF: the port of its instance app-n3-host3 is open' "${script}" --quorum-intact
+  assert_equal "$(changes)" ''
+  replace_machine host-3
+  applied "${script}" --quorum-intact
   assert_output --partial 'WARNING: host-3 is NOT OFF: a machine answers at 192.168.104.3'
+}
+
+@test "with quorum, a host that only the inventory calls destroyed is not dropped along with another" {
+  compile_variant two-replaced "${three}" '.hosts[2].state = "replaced"
+    | .hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "replaced"}]'
+  WORLD_INTACT=yes build_world two-replaced
+  in_world add_replica host-2 host-4
+  in_world write_to_clusters
+  lose_hosts host-3 host-4
+  recover host-1 --yes --replace host-3
+  assert_refuses 78 'host-4, which is not healthy'
+  refute_output --partial 'Dropped'
+}
+
+@test "a withdrawn decision is saved even if the removal of another host stops" {
+  compile_with_client
+  build_world with-client
+  lose_hosts host-4
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --replace host-3,host-4
+  recovered host-2 'Log in to host-1'
+  type_on host-1 "${bundle}/recover.sh --return host-4" no
+  assert_failure
+  assert_line --partial 'host-4 is no longer given up'
+  recover host-2 --status
+  assert_line --regexp 'Unfinished: removing host-3, which must stay off .*; bringing host-4 back'
+}
+
+@test "a client host that has come back is not given up again when it reboots" {
+  compile_with_client
+  build_world with-client
+  lose_hosts host-4
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --replace host-3,host-4
+  switch_on host-4
+  pass_time 60
+  recovered host-2 'bash recover.sh --replace host-3'
+  assert_line --partial 'host-4 is no longer given up'
+  lose_hosts host-4
+  recover host-2 --yes
+  assert_line --index -1 --regexp 'bash recover.sh --replace host-3$'
+}
+
+@test "the recovery host keeps its node while its disk may only be unmounted" {
+  world_after "${reattach}"
+  mv -- "$(here instances/db-1)" "${WORLD}/tmp/unmounted-disk"
+  recover host-1 --yes --replace host-3
+  assert_refuses 78 'the data of app is missing on host-1'
+  assert_fix 'add --data-lost app'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
+  recover host-1 --yes --replace host-3 --data-lost app
+  assert_line --partial 'Dropped: app:n1 on host-1, app:n3 on host-3'
 }
 
 @test "a host that is reattached after its node was dropped sets that data aside" {
@@ -110,12 +185,12 @@ world_with_replica() {
   compile_with_client
   WORLD_INTACT=yes build_world with-client
   lose_hosts host-3 host-4
-  applied with-client/if-needed/02-remove-host-3-on-host-1.sh --quorum-intact --also host-4
+  applied with-client/host-1/5-remove.sh:host-3 --quorum-intact --also host-4
   switch_on host-4
-  refused_with 78 'host-4 may still have the data of a dropped instance' with-client/if-needed/re-add-host-4-on-host-1.sh
+  refused_with 78 'host-4 may still have the data of a dropped instance' with-client/databases/re-add.sh:host-4@host-1
   assert_fix 'on host-4, run bash recover.sh'
   recovered host-4 'Log in to'
-  applied with-client/if-needed/re-add-host-4-on-host-1.sh --no-verification
+  applied with-client/databases/re-add.sh:host-4@host-1 --no-verification
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-4'
 }
 
@@ -125,7 +200,7 @@ world_with_replica() {
   lose_hosts host-3 host-4
   set_state swarm-delay 20
   in_world switched_on host-4
-  allowed with-client/if-needed/02-remove-host-3-on-host-1.sh --quorum-intact
+  allowed with-client/host-1/5-remove.sh:host-3 --quorum-intact
   assert_output --partial 'Waiting for the client hosts'
 }
 
@@ -139,7 +214,7 @@ world_with_replica() {
 
 @test "a backup does not replace newer data without showing both" {
   WORLD_INTACT=yes build_world "${three}"
-  applied "${three}/before/snapshot-on-host-1.sh"
+  applied "${three}/before/backup.sh@host-1"
   cp -- "$(here plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
   lose_hosts host-2 host-3
   stop_container host-1
@@ -155,7 +230,7 @@ world_with_replica() {
 @test "a new machine that was initialized is told how to set its empty cluster aside" {
   local command
   WORLD_INTACT=yes build_world "${three}"
-  applied "${three}/before/snapshot-on-host-1.sh"
+  applied "${three}/before/backup.sh@host-1"
   cp -- "$(here plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
   lose_hosts host-2 host-3
   stop_container host-1
@@ -175,11 +250,11 @@ world_with_replica() {
 
 @test "a recovery that is continued keeps the surviving primary" {
   world_with_replica "${three}" host-1 host-2
-  killed_at 'docker service scale*' "${prepare}" "${fenced[@]}"
+  killed_at 'docker service scale*' "${prepare}" "${fenced[@]}" --no-partition
   settle
-  applied "${prepare}" "${fenced[@]}"
+  applied "${prepare}" "${fenced[@]}" --no-partition
   applied "${restore}"
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   refute_output --partial 'Holding'
   pass_time 60
   assert_equal "$(get_state primary)" app-n1-host1
@@ -189,26 +264,19 @@ world_with_replica() {
 @test "a recovery that is continued does not take a survivor that it has stopped for a lost one" {
   compile_seven
   world_with_replica seven host-2 host-1
-  applied seven/01-prepare-on-host-1.sh --fenced host-4,host-5,host-6,host-7
-  recovered host-1 'Log in to host-2' --fenced host-4,host-5,host-6,host-7
+  applied seven/host-1/1-prepare.sh --fenced host-4,host-5,host-6,host-7 --no-partition
+  recovered host-1 'Log in to host-2' --fenced host-4,host-5,host-6,host-7 --no-partition
   refute_output --partial 'Holding'
 }
 
 @test "--hold-promotions counts until phase 4, and outlasts an interruption" {
   world_with_replica "${three}" host-1 host-2
-  applied "${prepare}" "${fenced[@]}"
+  applied "${prepare}" "${fenced[@]}" --no-partition
   applied "${restore}"
   applied "${rewrite}"
   applied "${prepare}" "${fenced[@]}" --hold-promotions
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_output --partial 'Holding app:n1'
-}
-
-@test "once the old cluster has had a leader, the advice is to hold every node" {
-  world_before "${restore}"
-  set_control_plane host-2 intact
-  refused 78 'host-2 has a leader' "${restore}"
-  assert_fix 'bash recover.sh --hold-promotions'
 }
 
 @test "a Swarm that loses its leader again is revived before any removal" {
@@ -226,7 +294,7 @@ world_with_replica() {
 
 @test "many databases share the rows of a screen" {
   run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-consequences.jq" \
-    < <(for n in {1..50}; do printf '%s\n' "db${n}:n1 keeps running" "db${n}:n2 is DROPPED"; done)
+    < <(for n in {1..50}; do printf '%s\n' "db${n}:n1 kept keeps running" "db${n}:n2 dropped is DROPPED"; done)
   assert_output $'  each of db1:n1, db2:n1 and 48 more  keeps running\n  each of db1:n2, db2:n2 and 48 more  is DROPPED'
 }
 
@@ -260,7 +328,7 @@ world_with_replica() {
 @test "gossip is muted only during a revival, even if the script is killed" {
   compile_with_client
   build_world with-client
-  applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
+  applied with-client/host-1/1-prepare.sh "${fenced[@]}"
   assert_order 'ip rule add' 'swarm init' 'ip rule del' 'service scale'
   set_state host/host-1/ip-rule 'ipproto udp sport 7946 blackhole'
   recovered host-1 'Log in to host-2' "${fenced[@]}"
@@ -271,7 +339,7 @@ world_with_replica() {
   compile_with_client
   build_world with-client
   fault 'ip rule add *' fail '2 Error: argument "ipproto" is wrong'
-  applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
+  applied with-client/host-1/1-prepare.sh "${fenced[@]}"
   assert_not_ran 'ip rule del'
 }
 
@@ -279,12 +347,12 @@ world_with_replica() {
   compile_with_client
   build_world with-client
   fault 'ip rule list *' fail '1 Dump terminated'
-  applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
+  applied with-client/host-1/1-prepare.sh "${fenced[@]}"
   assert_order 'ip rule add' 'swarm init' 'ip rule del'
 }
 
 @test "a kernel that would drop every packet gets no rule" {
-  local script='old-kernel/01-prepare-on-host-1.sh'
+  local script='old-kernel/host-1/1-prepare.sh'
   compile_with_client old-kernel
   build_world old-kernel
   sed -i 's/uname -r/echo 4.14.355-275.amzn2.x86_64/' "${GENERATED}/${script}"

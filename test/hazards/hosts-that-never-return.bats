@@ -30,10 +30,10 @@ load ../scripts/case
 }
 
 @test "a planned removal that was interrupted at its end is not repeated after the host has joined" {
-  local script='guide-rejoin/06-remove-host-3-on-host-1.sh'
+  local script='guide-rejoin/host-1/5-remove.sh:host-3'
   world_after "${script}"
-  rm -- "$(run_dir host-1)/${script##*/}.done"
+  rm -- "$(run_dir host-1)/remove.host-3.done"
   applied "${script}"
-  apply_script 08-join-on-host-3.sh
+  apply_script host-3/6-join.sh
   already_done "${script}"
 }

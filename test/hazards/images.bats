@@ -23,7 +23,7 @@ assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
 }
 
 @test "a backup tags the image, but moves no tag, and makes no latest of a bare digest" {
-  local save="${three}/before/snapshot-on-host-1.sh"
+  local save="${three}/before/backup.sh@host-1"
   WORLD_INTACT=yes build_world "${three}"
   pull_by_digest host-1
   applied "${save}"
@@ -51,7 +51,7 @@ assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
 }
 
 @test "a survivor that has the stack file's image by its digest creates a new Swarm without a registry" {
-  local create='total-loss/01-prepare-on-node-1.sh'
+  local create='total-loss/node-1/1-prepare.sh'
   world_before "${create}"
   sed -i "/^  node-1:/a\\    image: ${tag}" "${WORLD}/disk/node-1/root/control-plane.yaml"
   pull_by_digest node-1
@@ -63,7 +63,7 @@ assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
 }
 
 @test "a stack file with a digest that docker load has not restored is not answered with docker load alone" {
-  local create='total-loss/01-prepare-on-node-1.sh'
+  local create='total-loss/node-1/1-prepare.sh'
   world_before "${create}"
   sed -i "/^  node-1:/a\\    image: ${tag}@sha256:1d" "${WORLD}/disk/node-1/root/control-plane.yaml"
   set_state host/node-1/no-image digest
@@ -72,7 +72,7 @@ assert_tagged() { assert_ran "^M $1 docker tag ${tag}@sha256:1d ${tag}"; }
 }
 
 @test "a host tags its image before it joins a new Swarm" {
-  local join_new='total-loss/05-reattach-on-node-2.sh'
+  local join_new='total-loss/node-2/6-reattach.sh'
   world_before "${join_new}"
   pull_by_digest node-2
   set_state host/node-2/ended-container c0ffee0

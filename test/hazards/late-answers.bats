@@ -28,7 +28,7 @@ assert_sent() {
 }
 
 @test "leaving another Swarm and pinning the service are not repeated" {
-  local enter='total-loss/05-reattach-on-node-2.sh'
+  local enter='total-loss/node-2/6-reattach.sh'
   world_before "${enter}"
   fault 'docker swarm leave*' late '' 1
   fault 'docker service update*--constraint-add*' late '' 1
@@ -47,12 +47,12 @@ assert_sent() {
 }
 
 @test "a backup whose second save fails still copies the first" {
-  compile_variant off-host "${three}" '.before = {rsync: "vault:/backups/"}'
+  compile_variant off-host "${three}" '.before = {rsync: "vault:/backups/", allowUnencrypted: true}'
   WORLD_INTACT=1 build_world off-host
   # shellcheck disable=SC2016 # expanded when the fault strikes
   fault 'etcdctl *put plan-recovery/baselines*' run \
     'printf "%s\n" "etcdctl *snapshot save*" fail "1 context deadline exceeded" 0 >"${WORLD}/faults/9-9"'
-  applied off-host/before/snapshot-on-host-1.sh
+  applied off-host/before/backup.sh@host-1
   assert_line --partial 'as it was first saved'
   assert_ran rsync
 }

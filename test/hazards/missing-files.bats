@@ -19,10 +19,10 @@ list_our_files() {
   find "$(data_path "$1" plan-recovery)" -maxdepth 3 -printf 'plan-recovery/%P\n' | sort
 }
 
-# Prints recover.sh and the host's first script of each kind. The first removal is that of a host which is running.
+# Prints the scripts in the host's folder, and the others that change it. Some only refuse there, with status 64.
 list_scripts_on() {
-  jq -r --arg host "$1" '[.scripts[] | select(.host == $host and .when != "before")] | unique_by(.role)[].path' "${plan}"
-  echo recover.sh
+  jq -r --arg host "$1" '.scripts[] | select(.host == $host).path' "${plan}"
+  printf '%s\n' rollback.sh recover.sh
 }
 
 # assert_harmless_without HOST FILE SCRIPT... runs each script without that file, and with every consent given.
@@ -35,14 +35,14 @@ assert_harmless_without() {
     rm -rf -- "$(data_path "${host}" "${file}")"
     case "${script}" in
       recover.sh) options=(--yes) ;;
-      undo/*) options=(--apply --drop-writes-since-restore) ;;
-      *-prepare-*) options=(--apply "${fenced[@]}") ;;
+      rollback.sh) options=(--apply --drop-writes-since-restore) ;;
+      */1-prepare.sh) options=(--apply "${fenced[@]}") ;;
       *) options=(--apply) ;;
     esac
     run on_machine "${host}" "${GENERATED}/${bundle}/${script}" "${options[@]}"
     settle
     echo "${host} without ${file}: ${script} exited with ${status}" >>"${MISSING_FILES_LOG:-/dev/null}"
-    if [[ ! "${status}" =~ ^(0|3|75|78)$ || "${output}" =~ Fix:\ (docker\ service\ scale|systemctl\ stop) ]] \
+    if [[ ! "${status}" =~ ^(0|3|64|75|78)$ || "${output}" =~ Fix:\ (docker\ service\ scale|systemctl\ stop) ]] \
       || ! diff <(describe_cluster) - <<<"${expected}"; then
       fail "without ${file}, ${script} exited with ${status}: ${output}"
     fi
@@ -61,7 +61,7 @@ delete_each_file() {
   for file in $(list_our_files "${host}"); do assert_harmless_without "${host}" "${file}" "${scripts[@]}"; done
 }
 
-for example in "${verify} "host-{1,2} "${reattach} "host-{1,2} 'systemd/09-verify-on-host-1.sh 'host-{1,2,4}; do
+for example in "${verify} "host-{1,2} "${reattach} "host-{1,2} 'systemd/host-1/8-verify.sh 'host-{1,2,4}; do
   bats_test_function --tags exhaustive --description "after ${example% *}, any file may be missing on ${example#* }" \
     -- delete_each_file "${example% *}" "${example#* }"
 done
@@ -73,13 +73,13 @@ in_run() {
 
 @test "a rollback leaves a finished recovery alone, whatever has been cleaned up" {
   world_after "${verify}"
-  assert_harmless_without host-1 "$(in_run host-1 before)" undo/undo-on-host-1.sh
+  assert_harmless_without host-1 "$(in_run host-1 before)" rollback.sh
   assert_refuses 78 'several voting members'
-  assert_harmless_without host-1 plan-recovery/joined undo/undo-on-host-1.sh
+  assert_harmless_without host-1 plan-recovery/joined rollback.sh
   assert_refuses 78 'several voting members'
-  assert_harmless_without host-1 "$(in_run host-1 id)" undo/undo-on-host-1.sh
+  assert_harmless_without host-1 "$(in_run host-1 id)" rollback.sh
   assert_refuses 78 'id has been deleted'
-  assert_harmless_without host-2 "$(in_run host-2 before/etcd)" undo/undo-on-host-2.sh
+  assert_harmless_without host-2 "$(in_run host-2 before/etcd)" rollback.sh
   assert_refuses 78 'host-2 is a voting member'
 }
 
@@ -87,17 +87,17 @@ in_run() {
   world_after "${reattach}"
   assert_harmless_without host-1 "$(in_run host-1 started)" "${prepare#*/}"
   assert_output --partial 'Already done'
-  assert_harmless_without host-1 "$(in_run host-1 "${rewrite#*/}.done")" "${rewrite#*/}"
+  assert_harmless_without host-1 "$(in_run host-1 "rewrite.host-1.done")" "${rewrite#*/}"
   assert_output --partial 'Already done'
-  assert_harmless_without host-1 plan-recovery/seal "${start#*/}"
+  assert_harmless_without host-1 "$(in_run host-1 restore-plan.json)" "${start#*/}"
   assert_output --partial 'Already done'
 }
 
 @test "a rollback is refused if there is no original data to return to, or no way to verify it" {
   world_after "${start}"
-  mv -- "$(here plan-recovery/seal)" "${BATS_TEST_TMPDIR}/"
+  mv -- "$(run_dir host-1)/prepare.host-1.done" "${BATS_TEST_TMPDIR}/"
   refused_with 78 'the original data cannot be verified' "${undo}" --drop-writes-since-restore
-  mv -- "${BATS_TEST_TMPDIR}/seal" "$(here plan-recovery)"
+  mv -- "${BATS_TEST_TMPDIR}/prepare.host-1.done" "$(run_dir host-1)"
   rm -r -- "$(run_dir host-1)/before"
   refused_with 78 'before/etcd has been deleted' "${undo}" --drop-writes-since-restore
 }
@@ -116,14 +116,14 @@ in_run() {
   for host in host-1 host-2; do in_world scale_service "control-plane_${host}" 1; done
   in_world schedule_tasks
   settle
-  assert_harmless_without host-1 "$(in_run host-1 "${undo##*/}.done")" undo/undo-on-host-1.sh
+  assert_harmless_without host-1 "$(in_run host-1 "undo.host-1.done")" rollback.sh
   assert_ended 0
 }
 
 # bats test_tags=exhaustive
 @test "on systemd, a rollback leaves a client host alone that has joined as a new one" {
-  local script='systemd/undo/undo-on-host-4.sh'
-  world_after systemd/if-needed/07-join-client-host-4-on-host-1.sh
+  local script='systemd/rollback.sh@host-4'
+  world_after systemd/host-1/7-join-client.sh:host-4
   refused_with 78 'host-4 is serving the restored cluster' "${script}" --drop-writes-since-restore
   rm -- "$(run_dir host-4 2)/before/generated.config.json"
   refused_with 78 'generated.config.json has been deleted' "${script}" --drop-writes-since-restore

@@ -37,7 +37,7 @@ setup_file() {
 }
 
 @test "a new Swarm advertises an IP address, and never a loopback one" {
-  local script='site/01-prepare-on-host-1.sh'
+  local script='site/check.sh@host-1'
   build_world site
   run_function "${script}" get_advertise_address
   assert_line 192.168.105.1
@@ -52,7 +52,7 @@ setup_file() {
 @test "a wait ends at the inventory's deadline" {
   build_world site
   set_state host/host-2/power on
-  refused 75 'timed out after 777 s' site/01-prepare-on-host-1.sh
+  refused 75 'timed out after 777 s' site/host-1/1-prepare.sh
 }
 
 # bats test_tags=exhaustive
@@ -64,7 +64,7 @@ setup_file() {
 }
 
 @test "phase 4 finishes although the list of instances does not fit into one argument" {
-  local script='total-loss/04-start-on-node-1.sh' instances
+  local script='total-loss/node-1/4-start.sh' instances
   world_before "${script}"
   # Long names make the list as large as that of 900 instances, at a fraction of the time.
   instances=$(jq -nc '{kvs: [range(30) | {instance_id: "instance-\(.)", host_id: "node-2", node_name: "n1",
@@ -99,7 +99,7 @@ put_behind_nat() {
   clear_faults
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   assert_ran 'swarm init --force-new-cluster --advertise-addr 192.168.104.1 --listen-addr 10.0.0.5:2377$'
-  run_function "${prepare}" "SWARM_SETTINGS='{}'; list_new_swarm_options | paste -sd ' '"
+  run_function "${three}/check.sh@host-1" "SWARM_SETTINGS='{}'; list_new_swarm_options | paste -sd ' '"
   assert_line '--advertise-addr 192.168.104.1 --listen-addr 10.0.0.5:2377'
 }
 

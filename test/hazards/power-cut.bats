@@ -9,7 +9,7 @@ rerun() {
   run_script "${script}" --apply "${OPTIONS_FOR[@]}" "${@:2}"
 }
 
-# A reboot invalidates the preflight record, so the operator starts again with phase 1.
+# A reboot invalidates the plan, so the operator starts again with phase 1.
 reboot_and_rerun() {
   local script
   reboot_host host-1
@@ -21,7 +21,7 @@ reboot_and_rerun() {
 
 get_outcome() {
   # An unplanned removal can be repeated, so nothing reads its marker.
-  fingerprint | lasting | grep -vF "${remove##*/}.done"
+  fingerprint | lasting | grep -vF "remove.host-2.done"
   members_now
 }
 
@@ -70,7 +70,7 @@ for name in "${restore}" "${rewrite}"; do
 done
 
 for name in "${prepare}" "${start}" "${reattach}" "${verify}" "${remove}" "${join}" \
-  total-loss/{01-prepare-on-node-1,05-reattach-on-node-2}.sh "${five}/10-start-clients-on-eu-1.sh"; do
+  total-loss/{node-1/1-prepare,node-2/6-reattach}.sh "${five}/eu-1/7-start-clients.sh"; do
   bats_test_function --tags exhaustive --description "${name} resumes after any interruption" -- resumes rerun "${name}"
 done
 
@@ -85,5 +85,5 @@ done
   world_before "${reattach}"
   set_state host/host-2/join-fails 1
   fails 75 'host-2 did not join' "${reattach}"
-  interrupt_everywhere rerun "${three}/undo/undo-on-host-2.sh"
+  interrupt_everywhere rerun "${three}/rollback.sh@host-2"
 }

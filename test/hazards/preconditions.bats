@@ -90,21 +90,21 @@ ${start} etcdctl reboot other_leader
 ${reattach} address credentials etcdctl port recovery_id
 ${join} address etcdctl symlink port clock mounted_instance
 ${verify} address
-${five}/01-prepare-on-eu-1.sh api_certificate
-${five}/02-restore-on-eu-1.sh silent_survivor
-${five}/03-rewrite-on-eu-1.sh silent_survivor
-${five}/04-start-on-eu-1.sh silent_survivor
-${five}/05-reattach-on-eu-2.sh api_certificate
-guide-rejoin/09-start-clients-on-host-1.sh address recovery_id
-guide-rejoin/if-needed/02-clear-on-host-4.sh address symlink clock
-guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh address recovery_id
-systemd/07-restart-on-host-4.sh address credentials etcdctl clock recovery_id
+${five}/eu-1/1-prepare.sh api_certificate
+${five}/eu-1/2-restore.sh silent_survivor
+${five}/eu-1/3-rewrite.sh silent_survivor
+${five}/eu-1/4-start.sh silent_survivor
+${five}/eu-2/6-reattach.sh api_certificate
+guide-rejoin/host-1/7-start-clients.sh address recovery_id
+guide-rejoin/host-4/7-clear.sh address symlink clock
+guide-rejoin/host-1/7-join-client.sh:host-4 address recovery_id
+systemd/host-4/7-restart.sh address credentials etcdctl clock recovery_id
 CASES
 
 @test "the scripts for new machines check for the API certificates first" {
   local script
   build_world "${five}"
-  for script in 09-join-on-eu-4.sh if-needed/{07-clear-on-eu-worker-1,enter-swarm-on-eu-worker-2}.sh; do
+  for script in eu-4/6-join.sh {eu-worker-1/7-clear,eu-worker-2/7-enter-swarm}.sh; do
     find_script "${five}/${script}"
     check_api_certificate "${five}/${script}"
   done
@@ -115,12 +115,13 @@ CASES
   world_after "${restore}"
   find_script "${undo}"
   check_symlink "${undo}"
-  check_address "${undo}"
+  set_state host/host-1/addresses 192.168.104.99
+  refused 78 'matches no host in this bundle' "${undo}"
 }
 
 @test "under systemd, a client host's configuration is checked before it is cleared" {
-  world_after systemd/04-start-on-host-1.sh
+  world_after systemd/host-1/4-start.sh
   rm -- "${WORLD}/state/record/host-4"
   sed -i 's/"client"/"server"/' "${WORLD}/disk/host-4$(get_state config-file)"
-  refused 78 'etcd_mode is server' systemd/if-needed/06-clear-on-host-4.sh
+  refused 78 'etcd_mode is server' systemd/host-4/7-clear.sh
 }

@@ -1,49 +1,19 @@
 #!/usr/bin/env bats
 # A restored etcd may predate a failover. Node n1 has a primary and a replica here, and no committed row may be lost.
 load ../scripts/case
-
-# with_replica BUNDLE PRIMARY_HOST REPLICA_HOST builds a healthy cluster that has committed one row.
-with_replica() {
-  WORLD_INTACT=1 build_world "$1"
-  in_world add_replica "$2" "$3"
-  in_world write_to_clusters
-}
-
-lose_quorum() {
-  in_world cause_incident
-  in_world start_instances
-}
+load replicas
 
 # Restores a backup from before a failover. Further arguments go to recover.sh.
 restore_stale_backup() {
-  applied "${bundle}/before/snapshot-on-host-1.sh"
+  applied "${bundle}/before/backup.sh@host-1"
   in_world fail_over
   lose_quorum
   backup=$(compgen -G "$(data_path host-1)/plan-recovery/snapshots/*.tar")
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from "${backup#"${WORLD}/disk/host-1"}" "$@"
 }
 
-# get_rows HOST [DIRECTORY]
-get_rows() {
-  # shellcheck disable=SC2086  # a pattern
-  paste -sd ' ' "$(data_path "$1" instances/db-1)"/${2:-pgdata}/commits
-}
-
-# assert_primary HOST ROWS
-assert_primary() {
-  pass_time 1
-  assert_equal "$(get_state primary)" "app-n1-${1//-/}"
-  assert_equal "$(get_rows "$1")" "$2"
-}
-
-assert_held() {
-  pass_time 60
-  assert_equal "$(get_state primary)" ''
-  assert [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
-}
-
 finish_recovery() {
-  if (($# == 0)); then recovered host-1 'The recovery is finished'; else recovered host-1 'app still needs your decision'; fi
+  if (($# == 0)); then recovered host-1 'The recovery is finished'; else undecided app; fi
   assert_line --regexp "app +${1:-ok} +2/2 +1/1 +2/2"
   refute [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }
@@ -92,7 +62,7 @@ finish_recovery() {
   recovered host-2 'Log in to host-3'
   recovered host-3 'Log in to host-1'
   finish_recovery REPAIR
-  assert_output --partial 'app-n2-new on host-2 is not in the backup'
+  assert_output --partial 'app-n2-new on host-2 was added after the backup'
 }
 
 # bats test_tags=exhaustive
@@ -101,7 +71,7 @@ finish_recovery() {
   switch_off host-1
   in_world fail_over
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_held
   recovered host-2 'Log in to host-3'
   assert_primary host-2 '0 1 2 3 4'
@@ -129,7 +99,7 @@ finish_recovery() {
   in_world fail_over
   lose_quorum
   cp -a "${WORLD}/tmp/keys/." "${WORLD}/state/keys/old"
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2 3 4'
 }
@@ -138,7 +108,7 @@ finish_recovery() {
 @test "with current data, a primary that survived is not held, and its replica rejoins as it is" {
   with_replica "${three}" host-1 host-2
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_not_ran 'put /patroni'
   assert_primary host-1 '0 1'
   recovered host-2 'Log in to host-3'
@@ -150,8 +120,8 @@ finish_recovery() {
 @test "with current data, phase 4 promotes the replica of a fenced primary, which later follows it" {
   with_replica "${three}" host-2 host-1
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
-  assert_output --regexp 'Part: Restoring quorum.*04-start.*Part: Promotion.*Promoting app-n1-host1'
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  assert_output --regexp 'Part: Restoring quorum.*4-start.*Part: Promotion.*Promoting app-n1-host1'
   assert_equal "$(grep -c 'Part: ' <<<"${output}")" 2
   in_world commit_row
   assert_primary host-1 '0 1 2'
@@ -164,28 +134,40 @@ finish_recovery() {
 @test "run by hand, phase 4 and the reattachment start the promote script" {
   with_replica "${three}" host-2 host-1
   lose_quorum
-  applied "${prepare}" "${fenced[@]}"
+  applied "${prepare}" "${fenced[@]}" --no-partition
   applied "${restore}"
   applied "${rewrite}"
   applied "${start}"
-  assert_output --regexp 'promote-on-host-1\.sh.*Promoting app-n1-host1.*Done\. Next: 05-'
+  assert_output --regexp 'databases/promote\.sh.*Promoting app-n1-host1.*Done\. Next: continue'
   refute_output --partial 'continue with bash recover.sh'
   assert_primary host-1 '0 1'
   switch_on host-2
-  applied "${three}/05-reattach-on-host-2.sh"
-  assert_output --regexp 'promote-on-host-2\.sh.*app-n1-host2 may rejoin'
+  applied "${three}/host-2/6-reattach.sh"
+  assert_output --regexp 'databases/promote\.sh.*app-n1-host2 may rejoin'
+}
+
+@test "a promotion outlasts connections that fail for a while" {
+  local query
+  with_replica "${three}" host-2 host-1
+  lose_quorum
+  for query in "'has_slot'" pg_copy_logical_replication_slot 'ALTER SYSTEM SET' setval 'ALTER SYSTEM RESET'; do
+    fault "docker exec *${query}*" fail '2 psql: error: No route to host' 3
+  done
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
+  assert_line --partial 'app-n1-host1 is now the primary of app:n1'
+  assert_primary host-1 '0 1'
 }
 
 @test "a subscription is not moved while the query of its exact position fails" {
   with_replica "${three}" host-2 host-1
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   set_state host/host-1/no-slots yes
   set_state host/host-3/has-applied yes # without such a commit, there is no position to ask for
   fault 'docker exec *SELECT spock.get_lsn_from_commit_ts((?plan_recovery_*' fail '2 server closed the connection'
   fault 'docker exec *SET plan.position*' run ': >"${WORLD}/moved"'
-  prepare_machine 06-reattach-on-host-3.sh
-  run_script "${three}/06-reattach-on-host-3.sh" --apply "${OPTIONS_FOR[@]}"
+  prepare_machine host-3/6-reattach.sh
+  run_script "${three}/host-3/6-reattach.sh" --apply "${OPTIONS_FOR[@]}"
   assert_failure
   assert_output --partial 'the subscription of n2 has not been repositioned'
   refute [ -e "${WORLD}/moved" ]
@@ -193,12 +175,12 @@ finish_recovery() {
 
 @test "a held node stays held if the promote script is missing, and the operator is told" {
   cp -r -- "${GENERATED}/${three}" "${GENERATED}/without-promote"
-  rm -- "${GENERATED}"/without-promote/if-needed/promote-*
+  rm -- "${GENERATED}"/without-promote/databases/promote.sh
   with_replica without-promote host-2 host-1
   lose_quorum
-  recover host-1 --yes "${fenced[@]}"
+  recover host-1 --yes "${fenced[@]}" --no-partition
   assert_ended 69
-  assert_output --partial 'promote-on-host-1.sh is missing'
+  assert_output --partial 'databases/promote.sh is missing'
   assert_held
 }
 
@@ -206,7 +188,7 @@ finish_recovery() {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_output --partial 'At risk: any commit that only app-n1-host2 on host-2 has'
   switch_on host-2
   pass_time 60
@@ -225,7 +207,7 @@ finish_recovery() {
   in_world commit_row unsent
   set_state replicated-commits yes
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
   assert_output --partial 'had applied some last changes of other nodes'
   refute_output --partial 'had commits'
@@ -238,7 +220,7 @@ finish_recovery() {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   directory=$(data_path host-2 instances/db-1)
   mv -- "${directory}/pgdata" "${WORLD}/tmp/unmounted"
   recovered host-2 'Log in to host-3'
@@ -253,7 +235,7 @@ finish_recovery() {
   set_state stuck/app-n1-host1 yes
   in_world write_to_clusters
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_held
 }
 
@@ -263,16 +245,16 @@ finish_recovery() {
   assert_output --partial 'To promote without it: bash recover.sh --promote app'
   recover host-1 --status
   assert_output --partial 'Without a primary: app:n1'
-  refute_output --partial 'Next: if-needed/promote'
-  refused_with 64 '--promote names ap,' "${three}/if-needed/promote-on-host-1.sh" --promote ap
-  allowed "${three}/if-needed/promote-on-host-1.sh" --finish-only
+  refute_output --partial 'Next: databases/promote'
+  refused_with 64 '--promote names ap,' "${three}/databases/promote.sh@host-1" --promote ap
+  allowed "${three}/databases/promote.sh@host-1" --finish-only
   assert_output --partial 'Cannot be undone: sequences may skip values'
   refute_output --partial 'promoting a replica'
-  allowed "${three}/if-needed/promote-on-host-1.sh" --promote app
+  allowed "${three}/databases/promote.sh@host-1" --promote app
   assert_output --partial 'Cannot be undone: promoting a replica'
   assert_output --partial 'At risk: any commit that only app-n1-host2 on host-2 has'
   assert_held
-  applied "${three}/if-needed/promote-on-host-1.sh" --promote app
+  applied "${three}/databases/promote.sh@host-1" --promote app
   assert_primary host-1 '0 1'
   recovered host-2 'Log in to host-3'
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2 3 4'
@@ -313,50 +295,9 @@ finish_recovery() {
   restore_stale_backup
   recovered host-2 'Log in to host-3'
   fails 75 'database app has no primary on n1, because promotions are held' \
-    "${three}/if-needed/02-remove-host-3-on-host-1.sh"
+    "${three}/host-1/5-remove.sh:host-3"
   refute_output --partial 'Waiting for the remaining nodes'
   assert_held
-}
-
-diverge() {
-  with_replica "$1" host-1 host-2
-  applied "${bundle}/before/snapshot-on-host-1.sh"
-  in_world commit_row unsent
-  in_world fail_over
-  lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}" --hold-promotions
-  recovered host-2 'Log in to host-3'
-  assert_output --partial 'each of its instances has, or may have, commits that another lacks'
-  assert_output --partial 'bash recover.sh --promote app-n1-host2'
-  assert_held
-}
-
-# bats test_tags=exhaustive
-@test "instances that both have commits of their own stay held until the operator names one" {
-  diverge "${three}"
-  recovered host-3 'Log in to host-1'
-  recover host-1 --yes
-  assert_ended 75
-  assert_line --regexp 'app +BROKEN .* n1 is held without a primary'
-  recover host-1 --yes --promote app
-  assert_ended 75
-  assert_held
-  recovered host-1 'The recovery is finished' --promote app-n1-host2
-  assert_line --regexp 'app +REPAIR '
-  assert_primary host-2 '0 1 3 4 5'
-  assert_equal "$(get_rows host-1 'pgdata.set-aside-*')" '0 1 2'
-}
-
-# bats test_tags=exhaustive
-@test "on systemd, the instance that loses is stopped from its own host" {
-  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
-  diverge three-on-systemd
-  recover host-1 --yes --promote app-n1-host1
-  assert_ended 75
-  assert_output --partial 'run on host-2: bash recover.sh --promote app-n1-host1'
-  recovered host-2 'Log in to' --promote app-n1-host1
-  assert_primary host-1 '0 1 2'
-  assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 3 4 5'
 }
 
 # bats test_tags=exhaustive
@@ -375,16 +316,16 @@ diverge() {
   with_replica "${three}" host-2 host-3
   restore_stale_backup
   rm -- "${WORLD}"/state/instance/app-n1-*
-  applied "${three}/if-needed/promote-on-host-1.sh"
+  applied "${three}/databases/promote.sh@host-1"
   assert_ran 'etcdctl .*del /patroni/app:n1/leader'
-  already_done "${three}/if-needed/promote-on-host-1.sh"
+  already_done "${three}/databases/promote.sh@host-1"
 }
 
 # promote_replica BUNDLE: the replica on host-1 is promoted, and commits a row that the old primary lacks.
 promote_replica() {
   with_replica "$1" host-2 host-1
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   in_world commit_row
 }
 
@@ -409,9 +350,9 @@ promote_replica() {
 @test "on systemd, a rollback refuses until the old primary is known to be stopped" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   promote_replica three-on-systemd
-  refused_with 78 'app-n1-host2 must be stopped' "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  refused_with 78 'app-n1-host2 must be stopped' "${bundle}/rollback.sh@host-1" --drop-writes-since-restore
   assert_fix 'systemctl disable --now patroni-app-n1-host2'
-  applied "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore --stopped app-n1-host2
+  applied "${bundle}/rollback.sh@host-1" --drop-writes-since-restore --stopped app-n1-host2
   assert [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }
 
@@ -422,7 +363,7 @@ promote_replica() {
   compile_variant host-2-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)
     | .hosts[0].state = "returning" | .hosts[1].state = "alive" | .recovery.host = "host-2"'
   with_replica three-on-systemd host-3 host-2
-  applied "${bundle}/before/snapshot-on-host-1.sh"
+  applied "${bundle}/before/backup.sh@host-1"
   cp -- "$(data_path host-1 plan-recovery/snapshots)"/*.tar "${archive}"
   in_world fail_over
   lose_quorum
@@ -430,11 +371,11 @@ promote_replica() {
   cp -- "${archive}" "${WORLD}/disk/host-1/root/"
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from /root/backup.tar
   switch_on host-2
-  applied "${bundle}/if-needed/promote-on-host-1.sh" --promote app
+  applied "${bundle}/databases/promote.sh@host-1" --promote app
   in_world commit_row
   rows=$(get_rows host-2)
   set_state stopped/app-n1-host3 ''
-  applied "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore --stopped app-n1-host3
+  applied "${bundle}/rollback.sh@host-1" --drop-writes-since-restore --stopped app-n1-host3
   assert_line --partial 'copy holds/ and stopped/ from'
 
   mkdir -p -- "$(data_path host-2 plan-recovery)"
@@ -456,8 +397,8 @@ promote_replica() {
   with_replica three-on-systemd host-1 host-2
   restore_stale_backup
   switch_on host-2
-  applied "${bundle}/if-needed/promote-on-host-1.sh"
-  applied "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  applied "${bundle}/databases/promote.sh@host-1"
+  applied "${bundle}/rollback.sh@host-1" --drop-writes-since-restore
   assert_ran 'systemctl disable --now patroni-app-n1-host1'
   switch_off host-2
   recovered host-1 'Log in to host-2' "${fenced[@]}"
@@ -469,7 +410,7 @@ promote_replica() {
 @test "a rollback leaves the instances alone if the primary has not changed" {
   with_replica "${three}" host-1 host-2
   lose_quorum
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   applied "${undo}" --drop-writes-since-restore
   assert_not_ran 'service scale .*postgres'
 }

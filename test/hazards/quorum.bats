@@ -8,17 +8,23 @@ load ../scripts/case
   refused 78 'has a leader: quorum is not lost' "${prepare}"
 }
 
+# The only change is to record that leader, which is evidence of a partition.
+assert_leader_found() {
+  fails 78 'host-2 has a leader: quorum is not lost' "${prepare}" --fenced host-3
+  assert_equal "$(changes)" $'mkdir -p -- plan-recovery\nmv -T -- plan-recovery/leader-seen.new plan-recovery/leader-seen'
+}
+
 @test "a leader on the other side of a partition is found" {
   build_world "${three}"
   set_control_plane host-2 intact
-  refused_with 78 'host-2 has a leader: quorum is not lost' "${prepare}" --fenced host-3
+  assert_leader_found
 }
 
 @test "a serving API counts as a leader, even if its etcd does not answer" {
   build_world "${three}"
   set_control_plane host-2 intact
   fault 'curl *192.168.104.2:2379/health*' hang
-  refused_with 78 'host-2 has a leader: quorum is not lost' "${prepare}" --fenced host-3
+  assert_leader_found
 }
 
 # bats test_tags=quick
@@ -62,6 +68,7 @@ load ../scripts/case
 @test "a refused connection does not prove that a host is off" {
   build_world "${three}"
   set_control_plane host-2 off
+  in_world elect_swarm_leader
   refused_with 78 'host-2 is not confirmed as fenced' "${prepare}" --fenced host-3
 }
 
@@ -188,13 +195,13 @@ load ../scripts/case
 @test "the servers are probed again after the operator has answered" {
   build_world "${three}"
   printf 'host-2\nhost-3\n' >"${BATS_TEST_TMPDIR}/typed"
-  fault 'df *' run 'put host/host-2/power on; put host/host-2/cp stuck' 1
+  fault 'stat -f -c *' run 'put host/host-2/power on; put host/host-2/cp stuck; elect_swarm_leader' 1
   WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 78 '2 of 3 voting members can run' "${prepare}"
   assert_equal "$(changes)" ''
   set_control_plane host-2 uninitialised
-  fault 'df *' run 'switched_off host-2' 1
+  fault 'stat -f -c *' run 'switched_off host-2' 1
   echo host-3 >"${BATS_TEST_TMPDIR}/typed"
-  WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 78 'host-2 is not confirmed as fenced' "${prepare}"
+  WORLD_INPUT="${BATS_TEST_TMPDIR}/typed" fails 75 'host-2 was uninitialized, and is now unreachable' "${prepare}"
   assert_equal "$(changes)" ''
 }
 
@@ -214,11 +221,20 @@ load ../scripts/case
   refused 78 'host-2 host-3 can elect a leader' "${restore}"
   for host in host-2 host-3; do set_state "host/${host}/lossy" yes; done
   applied "${restore}"
-  touch "$(compgen -G "$(data_path host-1 plan-recovery)/*-1")/old-logins"
-  refused 78 'host-2 host-3 can elect a leader' "${rewrite}"
-  rm "$(data_path host-1 plan-recovery)"/*-1/old-logins
   applied "${rewrite}"
   refused 78 'host-2 host-3 can elect a leader' "${start}"
+}
+
+@test "phase 3 waits for a lost packet if it is to let old clients log in" {
+  local host
+  world_after "${prepare}"
+  applied "${prepare}" "${fenced[@]}" # the Swarm now has a leader, so containers may have kept running
+  applied "${restore}"
+  for host in host-2 host-3; do
+    set_control_plane "${host}" stuck
+    set_state "host/${host}/lossy" yes
+  done
+  refused 78 'host-2 host-3 can elect a leader' "${rewrite}"
 }
 
 @test "phase 1 stops nothing if quorum returns while it saves the snapshot" {
@@ -232,7 +248,7 @@ load ../scripts/case
   world_after "${prepare}"
   set_control_plane host-2 stuck
   refused 78 '2 of 3 voting members can run' "${prepare}"
-  assert_fix 'roll back with undo/undo-on-host-1.sh'
+  assert_fix 'roll back with rollback.sh'
   applied "${undo}"
   set_control_plane host-2 stuck
   refused 78 '2 of 3 voting members can run' "${prepare}"

@@ -25,7 +25,7 @@ lose_regions() {
   build_regions swarm host-5 host-4
   in_world commit_row unsent
   lose_regions
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_line --partial 'Promoting app-n1-host4'
   switch_on host-5
   switch_on host-6
@@ -43,7 +43,7 @@ lose_regions() {
   set_state stuck/app-n1-host4 yes
   in_world write_to_clusters
   lose_regions
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_line --partial 'stays read-only until app-n1-host5 on host-5 is back'
   assert_line --partial 'recover.sh --replace host-5'
 }
@@ -54,14 +54,14 @@ lose_regions() {
   switch_on host-5
   stop_container host-5
   in_world stop_patroni app-n1-host5
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_line --partial 'stays read-only until app-n1-host5 on host-5 is back'
 }
 
 @test "a replica on a lost client host is checked before it follows the primary" {
   build_regions swarm host-4 host-5
   lose_regions
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   refute_line --partial 'Holding '
   assert_ran 'revoke-role instance-app-n1-host5'
   uninstall etcdctl
@@ -90,7 +90,7 @@ lose_regions() {
   build_regions systemd host-2 host-4
   in_world cause_incident
   fault 'psql *' fail '2 FATAL: pg_hba.conf rejects connection'
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   assert_line --partial 'To promote it, run bash recover.sh on host-4 now'
   refute_line --partial 'Waiting for the instances'
   clear_faults

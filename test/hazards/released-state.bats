@@ -22,71 +22,90 @@ unpack_state() {
 @test "2a02352 stopped after phase 2: its recovery is named, and its preflight record is not used" {
   unpack_state interrupted
   refused 78 'acme-host-1-f8fdf3b0bc76-1 belongs to an unfinished recovery' "${prepare}"
-  refused 78 '01-prepare-on-host-1.sh' "${restore}"
+  refused 78 'host-1/1-prepare.sh' "${restore}"
 }
 
 @test "2a02352 saved a snapshot: it is listed as a backup, with its revision" {
   unpack_state healthy
-  run_function "${three}/before/rehearse-on-host-1.sh" list_backups
+  run_function "${three}/before/rehearse.sh@host-1" list_backups
   assert_line --regexp $'^4321\t[0-9]+\t.*/snapshots/20261225T090239Z.db$'
 }
 
 # ---- ddcce66: its own scripts run first, so that the Swarm, the preflight record and the certificates are theirs too.
 
-released='ddcce66/three-servers-two-lost'
-
 setup_file() {
   local release
-  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1; do
+  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce; do
     mkdir "${GENERATED}/${release}"
     node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
       <"${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/bundles.tar.br" | tar -x -C "${GENERATED}/${release}" "${three}"
   done
 }
 
+# apply_released RELEASE HOST SCRIPT [OPTION...] applies a script of that release's bundle.
+apply_released() {
+  switch_on "$2"
+  run on_machine "$2" "${GENERATED}/$1/${three}/$3" --apply "${@:4}"
+  assert_ended 0
+  settle
+}
+
+# world_after_release RELEASE JOB builds the world in which that release has applied its scripts up to that job.
+world_after_release() {
+  build_world "${three}"
+  cache_world play_release "$@"
+}
+
+play_release() {
+  local release="$1" last="$2" script next
+  apply_released "${release}" host-1 01-prepare-on-host-1.sh "${fenced[@]}"
+  script='01-prepare-on-host-1'
+  for next in 02-restore-on-host-1 03-rewrite-on-host-1 04-start-on-host-1 05-reattach-on-host-2; do
+    if [[ "${script}" == *"-${last}-"* ]]; then return; fi
+    script="${next}"
+    apply_released "${release}" "${script#*-on-}" "${script}.sh"
+  done
+}
+
 # bats test_tags=exhaustive
 @test "ddcce66 stopped after phase 1, 2 or 3: the current scripts continue the same recovery" {
-  local script
-  for script in "${prepare}" "${restore}" "${rewrite}"; do
-    world_after "ddcce66/${script}"
-    bundle="${three}"
-    recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  local job
+  for job in prepare restore rewrite; do
+    world_after_release ddcce66 "${job}"
+    recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
     assert [ ! -e "$(run_dir host-1 2)" ]
   done
 }
 
 # bats test_tags=exhaustive
 @test "ddcce66 brought one server back: the current scripts finish the recovery" {
-  world_after "ddcce66/${reattach}"
-  bundle="${three}"
-  recovered host-3 'Next: 07-verify-on-host-1.sh'
+  world_after_release ddcce66 reattach
+  recovered host-3 'Next: host-1/8-verify.sh'
   recovered host-1 'The recovery is finished'
   assert_voters host-1 host-2 host-3
 }
 
 @test "ddcce66 stopped after phase 2: the current scripts roll it back" {
-  build_world "${released}"
+  build_world "${three}"
   save_data_tree host-1
-  applied "ddcce66/${prepare}" "${fenced[@]}"
-  applied "ddcce66/${restore}"
+  play_release ddcce66 restore
   applied "${undo}"
   assert_same_data_tree host-1
 }
 
 @test "ddcce66 took a backup: it restores the cluster on a new machine" {
-  WORLD_INTACT=yes build_world "${released}"
-  applied "${released}/before/snapshot-on-host-1.sh"
+  WORLD_INTACT=yes build_world "${three}"
+  apply_released ddcce66 host-1 before/snapshot-on-host-1.sh
   cp -- "$(here plan-recovery/snapshots)"/*.tar "${BATS_TEST_TMPDIR}/backup.tar"
   lose_hosts host-2 host-3
   replace_machine host-1
   cp -- "${BATS_TEST_TMPDIR}/backup.tar" "${WORLD}/disk/host-1/root/"
-  bundle="${three}"
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/backup.tar
 }
 
 @test "ddcce66 left a backup/1 archive: it is listed with its revision" {
   unpack_state healthy ddcce66
-  run_function "${three}/before/rehearse-on-host-1.sh" list_backups
+  run_function "${three}/before/rehearse.sh@host-1" list_backups
   assert_line --regexp $'^4321\t[0-9]+\t.*/snapshots/acme-host-1-20261226T044948Z-1.tar$'
 }
 
@@ -99,12 +118,11 @@ setup_file() {
 
 # ---- cb1fd744 and later
 
-# finish_after RELEASE/SCRIPT HOST...: that release has applied the script, and recover.sh continues on these hosts.
+# finish_after RELEASE JOB HOST...: that release has applied the script of that job, and recover.sh continues on these hosts.
 finish_after() {
   local host
-  world_after "$1"
-  bundle="${three}"
-  for host in "${@:2}"; do recovered "${host}" 'Log in to' "${fenced[@]}"; done
+  world_after_release "$1" "$2"
+  for host in "${@:3}"; do recovered "${host}" 'Log in to' "${fenced[@]}"; done
   recovered host-1 'The recovery is finished'
   assert_voters host-1 host-2 host-3
   assert [ ! -e "$(run_dir host-1 2)" ]
@@ -112,63 +130,88 @@ finish_after() {
 
 # bats test_tags=exhaustive
 @test "cb1fd744 stopped after phase 2: the current scripts finish the same recovery" {
-  finish_after "cb1fd744/${restore}" host-1 host-2 host-3
+  finish_after cb1fd744 restore host-1 host-2 host-3
 }
 
+@test "e8252dce stopped after phase 2 or 4: the current scripts finish the same recovery" {
+  finish_after e8252dce restore host-1 host-2 host-3
+  finish_after e8252dce start host-2 host-3
+}
+
+# bats test_tags=exhaustive
 @test "f74532f1 stopped after phase 4: the current scripts finish the same recovery" {
-  finish_after "f74532f1/${start}" host-2 host-3
+  finish_after f74532f1 start host-2 host-3
 }
 
 # bats test_tags=exhaustive
 @test "f74532f1 stopped after phase 2: the current scripts finish the same recovery" {
-  finish_after "f74532f1/${restore}" host-1 host-2 host-3
+  finish_after f74532f1 restore host-1 host-2 host-3
 }
 
 # bats test_tags=exhaustive
 @test "d15c931b stopped after phase 4: the current scripts finish the same recovery" {
-  finish_after "d15c931b/${start}" host-2 host-3
+  finish_after d15c931b start host-2 host-3
 }
 
 @test "1d5b397a stopped after phase 4: the current scripts finish the same recovery" {
-  finish_after "1d5b397a/${start}" host-2 host-3
+  finish_after 1d5b397a start host-2 host-3
 }
 
 # bats test_tags=exhaustive
 @test "6f16a8ba stopped after phase 4: the current scripts finish the same recovery" {
-  finish_after "6f16a8ba/${start}" host-2 host-3
+  finish_after 6f16a8ba start host-2 host-3
 }
 
 # bats test_tags=exhaustive
 @test "ce12268c stopped after phase 4: the current scripts finish the same recovery" {
-  finish_after "ce12268c/${start}" host-2 host-3
+  finish_after ce12268c start host-2 host-3
 }
 
 @test "recover/1: recover.sh --json says all that it said since cb1fd744" {
-  local release bundle reports
-  for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1; do
-    world_after "${release}/${restore}"
+  local release folder reports
+  for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1 e8252dce; do
+    world_after_release "${release}" restore
     reports=()
-    for bundle in "${release}/${three}" "${three}"; do
-      run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
+    for folder in "${release}/${three}" "${three}"; do
+      run --separate-stderr on_machine host-1 "${GENERATED}/${folder}/recover.sh" --json
       assert_ended 3
       reports+=("${output}")
     done
-    assert jq -se '.[0].format == "recover/1" and .[1] * .[0] == .[1]' <<<"${reports[*]}"
+    # Only the names of the scripts have changed.
+    assert jq -se 'map(.done |= length | .text |= type | .next.script |= type) | .[0].format == "recover/1" and .[1] * .[0] == .[1]' \
+      <<<"${reports[*]}"
   done
 }
 
 # bats test_tags=exhaustive
 @test "cb1fd744 stopped after any other script: the current scripts finish the same recovery" {
-  finish_after "cb1fd744/${prepare}" host-1 host-2 host-3
-  finish_after "cb1fd744/${rewrite}" host-1 host-2 host-3
-  finish_after "cb1fd744/${start}" host-2 host-3
-  finish_after "cb1fd744/${reattach}" host-3
+  finish_after cb1fd744 prepare host-1 host-2 host-3
+  finish_after cb1fd744 rewrite host-1 host-2 host-3
+  finish_after cb1fd744 start host-2 host-3
+  finish_after cb1fd744 reattach host-3
 }
 
 # bats test_tags=exhaustive
 @test "ce12268c stopped after any other script: the current scripts finish the same recovery" {
-  finish_after "ce12268c/${prepare}" host-1 host-2 host-3
-  finish_after "ce12268c/${restore}" host-1 host-2 host-3
-  finish_after "ce12268c/${rewrite}" host-1 host-2 host-3
-  finish_after "ce12268c/${reattach}" host-3
+  finish_after ce12268c prepare host-1 host-2 host-3
+  finish_after ce12268c restore host-1 host-2 host-3
+  finish_after ce12268c rewrite host-1 host-2 host-3
+  finish_after ce12268c reattach host-3
+}
+
+@test "the timers of e8252dce keep taking backups after a recovery, until set-up.sh replaces them" {
+  local installed='/usr/local/lib/plan-acme-host-1'
+  WORLD_INTACT=yes build_world "${three}"
+  mkdir -p "${WORLD}/run/host-1/systemd/system"
+  apply_released e8252dce host-1 before/install-timer-on-host-1.sh
+  lose_hosts host-2 host-3
+  for host in host-1 host-2 host-3; do recovered "${host}" 'Log in to' "${fenced[@]}"; done
+  recovered host-1 'The recovery is finished'
+  run on_machine host-1 "${installed}/run-job.sh" snapshot host-1
+  assert_ended 0
+  assert_output --partial 'Saved: '
+  applied "${three}/before/install-timer.sh@host-1"
+  assert_equal "$(ls "${WORLD}/disk/host-1${installed}/before")" $'backup.sh\nrehearse.sh\nwatch.sh'
+  run on_machine host-1 "${installed}/run-job.sh" snapshot host-1
+  assert_ended 0
 }

@@ -13,7 +13,7 @@ load ../scripts/case
   world_before "${reattach}"
   rm -- "${WORLD}/state/record/host-2"
   refused 78 'the cluster has no host entry for host-2' "${reattach}"
-  assert_fix if-needed/03-join-on-host-2.sh
+  assert_fix host-2/6-join.sh
   rm -- "${WORLD}"/state/users/*/host-host-2
   refused 78 'password: authentication failed' "${reattach}"
   assert_fix 'recover.sh --replace host-2'
@@ -24,8 +24,7 @@ load ../scripts/case
   world_after "${prepare}"
   switch_on host-2
   switch_on host-3
-  for script in 02-restore-on-host-1 03-rewrite-on-host-1 04-start-on-host-1 05-reattach-on-host-2 \
-    06-reattach-on-host-3 07-verify-on-host-1; do
+  for script in host-1/{2-restore,3-rewrite,4-start} host-{2,3}/6-reattach host-1/8-verify; do
     apply_script "${script}.sh"
     assert_sound
   done

@@ -2,7 +2,7 @@
 # The snapshot that the inventory names.
 load ../scripts/case
 
-prepare_total=total-loss/01-prepare-on-node-1.sh
+prepare_total=total-loss/node-1/1-prepare.sh
 
 update_checksum() {
   truncate -s 2048 "${file}"
@@ -41,18 +41,47 @@ CASES
 @test "source saved: a survivor accepts an older snapshot at the first attempt, and states the loss" {
   compile_variant saved "${three}" '.recovery.snapshot = {source: "saved", path: "/var/backups/a.db"}'
   build_world saved
-  applied saved/01-prepare-on-host-1.sh "${fenced[@]}"
+  applied saved/host-1/1-prepare.sh "${fenced[@]}"
   assert_line --regexp 'Data loss: .* after revision 4000'
   assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4000
 }
 
 @test "source freshest: the higher revision wins" {
   local file="${WORLD}/disk/eu-1/var/backups/pgedge/etcd nightly.db"
-  world_after "${five}/01-prepare-on-eu-1.sh"
+  world_after "${five}/eu-1/1-prepare.sh"
   assert_equal "$(get_revision "$(run_dir eu-1)/snapshot.db")" 4321
   build_world "${five}"
   in_world saved_snapshot "${file}" 5000
   pin "${file}"
-  apply_script 01-prepare-on-eu-1.sh
+  apply_script eu-1/1-prepare.sh
   assert_equal "$(get_revision "$(run_dir eu-1)/snapshot.db")" 5000
+}
+
+@test "data that is older than any backup on the host is restored only if the operator names it" {
+  build_world "${three}"
+  in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 5000
+  touch -d '1 day ago' "$(here plan-recovery/snapshots/newer.db)"
+  in_world saved_snapshot "$(here plan-recovery/snapshots/older.db)" 4000
+  refused 78 'newer.db is newer than the data to restore: revision 5000' "${prepare}"
+  assert_fix "/plan-recovery/snapshots/newer.db'"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from "/${data}/etcd"
+  assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4321
+}
+
+@test "a newer backup is also noticed if the host's etcd is not running" {
+  build_world "${three}"
+  stop_container host-1
+  in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 5000
+  fails 78 'newer.db is newer than the data to restore' "${prepare}" "${fenced[@]}"
+  assert_not_ran 'docker (swarm init|service scale)'
+}
+
+@test "the backup that is suggested for damaged data has the highest revision, not the latest date" {
+  build_world "${three}"
+  rm -- "$(here etcd/member/snap/db)"
+  in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 4200
+  touch -d '1 day ago' "$(here plan-recovery/snapshots/newer.db)"
+  in_world saved_snapshot "$(here plan-recovery/snapshots/older.db)" 4000
+  refused 78 'etcd/member/snap/db' "${prepare}"
+  assert_fix '/plan-recovery/snapshots/newer.db'
 }

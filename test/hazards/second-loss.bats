@@ -6,8 +6,8 @@ load ../scripts/case
   local script
   world_after "${verify}"
   lose_hosts host-2 host-3
-  for script in "${GENERATED}/${three}"/0*.sh; do
-    apply_script "${script##*/}"
+  for script in $(list_scripts_before "${verify}") "${verify#*/}"; do
+    apply_script "${script}"
     assert_line --partial 'Done. Next: '
   done
   assert_voters host-1 host-2 host-3
@@ -64,7 +64,7 @@ load ../scripts/case
   echo "${earlier##*/}.0123" >"${earlier}/id"
   save_data_tree host-2
   killed_at 'mkdir -p -- */joined/*' "${reattach}"
-  applied "${three}/undo/undo-on-host-2.sh"
+  applied "${three}/rollback.sh@host-2"
   assert_same_data_tree host-2
 }
 
@@ -73,14 +73,14 @@ load ../scripts/case
   for script in "${reattach}" "${join}"; do
     world_after "${script}"
     lose_hosts host-1 host-3
-    allowed before-the-incident/host-2/01-prepare-on-host-2.sh --fenced host-1,host-3
+    allowed before-the-incident/host-2/1-prepare.sh --fenced host-1,host-3
   done
 }
 
 @test "a second loss uses the current data, not the inventory's snapshot again" {
-  world_after total-loss/05-reattach-on-node-2.sh
+  world_after total-loss/node-2/6-reattach.sh
   lose_hosts node-2
-  applied total-loss/01-prepare-on-node-1.sh --fenced node-2,node-3
+  applied total-loss/node-1/1-prepare.sh --fenced node-2,node-3
   assert_equal "$(get_revision "$(run_dir node-1 2)/snapshot.db")" 1000004000
 }
 

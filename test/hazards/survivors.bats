@@ -2,7 +2,7 @@
 # Seven servers with four lost: another survivor may have newer data than the recovery host.
 load ../scripts/case
 
-prepare='seven/01-prepare-on-host-1.sh'
+prepare='seven/host-1/1-prepare.sh'
 fenced=(--fenced 'host-4,host-5,host-6,host-7')
 
 setup() {
@@ -36,7 +36,7 @@ setup() {
   fails 78 'host-2 has newer data' "${prepare}" "${fenced[@]}"
   assert_not_ran 'M host-1 docker'
   assert_same_data_tree host-1
-  assert [ ! -e "$(here plan-recovery/seal)" ]
+  refute compgen -G "$(here plan-recovery)/*/prepare.host-1.done"
 }
 
 @test "survivors with the same or older data are no obstacle" {
@@ -55,7 +55,7 @@ setup() {
 
 # bats test_tags=exhaustive
 @test "a survivor whose Swarm is pending is told to wait, never to remove itself" {
-  local script='seven/05-reattach-on-host-2.sh'
+  local script='seven/host-2/6-reattach.sh'
   world_before "${script}"
   set_state host/host-2/swarm pending
   refused 75 'its state is pending' "${script}"

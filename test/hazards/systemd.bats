@@ -2,11 +2,11 @@
 # What can go wrong only with the systemd orchestrator. test/lab/systemd has real machines.
 load ../scripts/case
 
-prepare='systemd/01-prepare-on-host-1.sh'
-restore='systemd/02-restore-on-host-1.sh'
-start='systemd/04-start-on-host-1.sh'
-reattach='systemd/05-reattach-on-host-2.sh'
-restart='systemd/07-restart-on-host-4.sh'
+prepare='systemd/host-1/1-prepare.sh'
+restore='systemd/host-1/2-restore.sh'
+start='systemd/host-1/4-start.sh'
+reattach='systemd/host-2/6-reattach.sh'
+restart='systemd/host-4/7-restart.sh'
 
 # with_config JQ_FILTER COMMAND... runs a command while host-1 has a changed config.json.
 with_config() {

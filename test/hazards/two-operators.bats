@@ -15,25 +15,25 @@ load ../scripts/case
 }
 
 @test "another host's bundle is refused during a recovery, and after it" {
-  local second='before-the-incident/host-2/01-prepare-on-host-2.sh'
-  bundle='before-the-incident/host-1'
+  local second='before-the-incident/host-2/1-prepare.sh'
+  bundle='before-the-incident'
   plan="${GENERATED}/${bundle}/plan.json"
-  play 01-prepare-on-host-1.sh
+  play host-1/1-prepare.sh
   switch_on host-2
   refused_with 78 'another host of this Swarm is being recovered' "${second}" --fenced host-1,host-3
   # A machine in another Swarm sees no mark, but finds the leader.
-  apply_script 02-restore-on-host-1.sh
-  apply_script 03-rewrite-on-host-1.sh
-  apply_script 04-start-on-host-1.sh
+  apply_script host-1/2-restore.sh
+  apply_script host-1/3-rewrite.sh
+  apply_script host-1/4-start.sh
   rm -f -- "${WORLD}"/state/node/*/mark
   refused_with 78 'host-1 has a leader' "${second}" --fenced host-3
 }
 
 @test "a recovery that begins elsewhere while the snapshot is saved is not stopped" {
-  local second='before-the-incident/host-2/01-prepare-on-host-2.sh' node
-  bundle='before-the-incident/host-1'
+  local second='before-the-incident/host-2/1-prepare.sh' node
+  bundle='before-the-incident'
   plan="${GENERATED}/${bundle}/plan.json"
-  play 01-prepare-on-host-1.sh
+  play host-1/1-prepare.sh
   switch_on host-2
   node=$(get_state host/host-1/node)
   rm -- "${WORLD}/state/node/${node}/mark"

@@ -28,8 +28,8 @@ comes_back_after_losing_quorum() {
   recover host-2 --yes
   assert_ended 75
   assert_output --partial 'are empty or incomplete (generated.config.json, ca.crt, etcd-user.crt'
-  assert_line --regexp 'Log in to host-1 .* bash recover.sh --replace host-2$'
-  recovered host-1 'Log in to host-2' --replace host-2 --fenced host-2,host-3
+  assert_line --regexp 'Log in to host-1 .* bash recover.sh --remove-running host-2 --replace host-2$'
+  recovered host-1 'Log in to host-2' --remove-running host-2 --replace host-2 --fenced host-2,host-3
   join_new_machine host-2 'Log in to host-3'
   assert_voters host-1 host-2
 }
@@ -57,13 +57,25 @@ comes_back_after_losing_quorum() {
   world_before "${reattach}"
   truncate -s 60 -- "$(data_path host-2 certificates/etcd-user.key)"
   refused 78 'are empty or incomplete (etcd-user.key)' "${reattach}"
-  recovered host-2 'bash recover.sh --replace host-2'
+  recovered host-2 'bash recover.sh --remove-running host-2 --replace host-2'
   refute_output --partial 'If this is a new machine'
 }
 
 @test "a configuration that is filled with zeros counts as damaged" {
   world_before "${reattach}"
   head -c 100 /dev/zero >"$(data_path host-2 generated.config.json)"
-  recovered host-2 'bash recover.sh --replace host-2'
+  recovered host-2 'bash recover.sh --remove-running host-2 --replace host-2'
   assert_output --partial 'are empty or incomplete (generated.config.json)'
+}
+
+@test "an empty ca.crt alone is copied from another host, and costs no node" {
+  world_before "${reattach}"
+  : >"$(data_path host-2 certificates/ca.crt)"
+  recover host-2 --yes
+  assert_refuses 78 'certificates/ca.crt is empty or incomplete'
+  assert_fix 'copy certificates/ca.crt from another host'
+  refute_output --partial 'recover.sh --re'
+  cp -- "$(here certificates/ca.crt)" "$(data_path host-2 certificates/ca.crt)"
+  recovered host-2 'Log in to host-3'
+  assert_voters host-1 host-2
 }

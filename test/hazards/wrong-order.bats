@@ -5,12 +5,12 @@ load ../scripts/case
 # bats test_tags=quick
 @test "phases 2 to 4 name the script to run first" {
   build_world "${three}"
-  for script in 02-restore 03-rewrite 04-start; do
-    refused 78 'run 01-prepare-on-host-1.sh first' "${three}/${script}-on-host-1.sh"
+  for script in 2-restore 3-rewrite 4-start; do
+    refused 78 'run host-1/1-prepare.sh first' "${three}/host-1/${script}.sh"
   done
   world_after "${prepare}"
-  refused 78 '02-restore-on-host-1.sh has not finished' "${rewrite}"
-  refused 78 '03-rewrite-on-host-1.sh has not finished' "${start}"
+  refused 78 'host-1/2-restore.sh has not finished' "${rewrite}"
+  refused 78 'host-1/3-rewrite.sh has not finished' "${start}"
 }
 
 @test "later scripts wait for phase 4" {
@@ -40,18 +40,18 @@ load ../scripts/case
 }
 
 @test "another bundle can take over after a rollback" {
-  local new='before-the-incident/host-1/01-prepare-on-host-1.sh'
+  local new='before-the-incident/host-1/1-prepare.sh'
   world_before "${rewrite}"
   refused_with 78 'belongs to an unfinished recovery' "${new}" --fenced host-2,host-3
-  applied "${three}/undo/undo-on-host-1.sh"
+  applied "${three}/rollback.sh@host-1"
   applied "${new}" --fenced host-2,host-3
   refused 78 'phase 1 was run from another bundle' "${restore}"
 }
 
-@test "the preflight record expires after an hour or a reboot, and phase 1 renews it" {
+@test "the plan expires after an hour or a reboot, and phase 1 renews it" {
   world_before "${restore}"
   printf '105000.00 500.00\n' >"${WORLD}/uptime"
-  refused 78 'more than an hour old' "${restore}"
+  refused 78 'phase 1 ran more than an hour ago' "${restore}"
   printf '100500.00 500.00\n' >"${WORLD}/uptime"
   printf '00000000-0000-4000-8000-000000000002\n' >"${WORLD}/boot"
   refused 78 'this machine has rebooted since phase 1' "${restore}"

@@ -10,7 +10,7 @@ compile_bundle() {
   jq --arg work "${WORK}" --arg data "${DATA}" '.recovery.tools.directory = "\($work)/tools"
     | .swarm.dockerSocket = "\($work)/docker.sock" | .hosts[].dataDirectory = $data | '"${filter}" \
     generated/three-servers-two-lost/inventory.json >"${WORK}/${name}.json"
-  test/tools/tsx compiler/cli.ts compile "${WORK}/${name}.json" --out "${WORK}/${name}" --no-lint >/dev/null
+  test/tools/node compiler/cli.ts compile "${WORK}/${name}.json" --out "${WORK}/${name}" --no-lint >/dev/null
 }
 
 # Puts etcd and the fake Docker into WORK/tools, and makes this host the manager of a healthy Swarm.

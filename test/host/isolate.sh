@@ -2,7 +2,7 @@
 # Runs a command in namespaces of its own, with etcd 3.6 in ETCD_TOOLS and an empty directory in WORK. Needs root.
 set -euo pipefail
 
-ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
+ETCD_TOOLS=$(test/tools/node test/tools/build.ts)
 WORK=$(mktemp -d)
 export ETCD_TOOLS WORK
 unset SUDO_USER # it changes the commands that scripts print

@@ -1,8 +1,9 @@
 // The checks that run against every machine after a recovery.
 
-import { readdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDirectory, isFile, listFiles } from '../../compiler/bundle/tree.ts';
 import { verifyListedChanges } from '../changes/lab.ts';
 import {
   type Baseline,
@@ -229,7 +230,7 @@ async function verifyListeners(cluster: Cluster, host: Host, baseline: Baseline)
 
 /**
  * Every original file still exists, moved or copied if not in place. Only the
- * preflight record is rewritten.
+ * plan and the record of phase 1 are rewritten.
  */
 async function verifyKept(host: Host, before: readonly FileMark[]): Promise<string> {
   const now = await dataFiles(host);
@@ -237,7 +238,7 @@ async function verifyKept(host: Host, before: readonly FileMark[]): Promise<stri
   const contents = new Set(now.map((file) => file.sha256).filter((sum) => sum !== null));
   const gone = before.filter(
     ({ path, identity, sha256 }) =>
-      path !== 'plan-recovery/seal' &&
+      !/^plan-recovery\/(seal|[^/]+\/(restore-plan\.json|prepare\..*\.done))$/u.test(path) &&
       !identities.has(identity) &&
       !(sha256 !== null && contents.has(sha256)),
   );
@@ -270,11 +271,11 @@ async function verifyNoSecretsInFiles(host: Host, baseline: Baseline): Promise<s
 
 /** How many files were read. */
 async function scanForSecrets(folder: string, secrets: readonly string[]): Promise<number> {
-  const paths = await readdir(folder, { recursive: true, withFileTypes: true }).catch(() => []);
+  const names = isDirectory(folder) ? listFiles(folder) : [];
   let scanned = 0;
-  for (const entry of paths) {
-    const path = join(entry.parentPath, entry.name);
-    if (!entry.isFile() || productOwned.test(path.slice(folder.length))) continue;
+  for (const name of names) {
+    const path = join(folder, name);
+    if (!isFile(path) || productOwned.test(path.slice(folder.length))) continue;
     const text = await readFile(path, 'utf8');
     if (secrets.some((secret) => text.includes(secret))) throw new Error(`a secret in ${path}`);
     scanned += 1;
@@ -349,10 +350,9 @@ export async function verifyChangesListed(
     recording,
     cluster.hosts.map(({ machine }) => machine),
   );
-  const directory = join(bundle.directory, bundle.subdirectory ?? '');
   return verifyListedChanges(
-    directory,
-    runs.map(({ path }) => path),
+    bundle.directory,
+    runs.map(({ path }) => path.replace(/ .*/u, '')),
     starts.map((start) => withFormerAddresses(cluster, start)),
   );
 }

@@ -1,5 +1,6 @@
 // A recovery in which each host loses power at every step that runs on it. The Swarm lab and the systemd lab share it.
 
+import assert from 'node:assert/strict';
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,6 +14,8 @@ import {
   type Step,
 } from '../../compiler/drill/operator/operator.ts';
 import { finish, logIn, visitMissingHost } from '../../compiler/drill/operator/rules.ts';
+import { readRecord } from '../../compiler/record/read.ts';
+import { buildTimeline } from '../../compiler/record/timeline.ts';
 import { type Cluster, type Host, hostOf } from './cluster.ts';
 import { begin, killedStatus, powerCut, rootOf } from './machines.ts';
 import { readRecoveryLog } from './operator.ts';
@@ -48,7 +51,11 @@ const maxCommandsBetweenCuts = 20;
  * that has succeeded. A later attempt gets the same names, although it has another directory.
  */
 export function findMoments(log: string): readonly string[] {
-  return [...log.matchAll(/ {2}(\S+\.sh) {2}(?:== (.*)|exit status 0)\n/gu)].map(
+  return [
+    ...log.matchAll(
+      / {2}(\S+@\S+): {2}\{"event":(?:"step","title":"(.*)"|"end","status":"0".*)\}\n/gu,
+    ),
+  ].map(
     ([, script, title = 'done']) =>
       `${script}: ${title.replaceAll(/(?<=plan-recovery\/|recovery )\S+-\d+\b/gu, 'RUN')}`,
   );
@@ -68,6 +75,8 @@ export async function recoverThroughCuts(site: Site): Promise<string> {
   const passed = new Set<string>();
   const cuts: string[] = [];
   const toReplace = new Set(site.replaced);
+  /** By host, the moments that a script has gone on from. No cut may take them out of the log. */
+  const flushed = new Map<Host, readonly string[]>();
   let commandsSinceCut = 0;
 
   async function run(step: Step): Promise<Run> {
@@ -77,6 +86,7 @@ export async function recoverThroughCuts(site: Site): Promise<string> {
     if (toReplace.delete(host.id)) await site.replace(host);
     else if (host.machine.power.pid === null) await site.boot(host);
     const { ran, log, moments } = await runUntilNewMoment(site, host, step, passed);
+    flushed.set(host, [...(flushed.get(host) ?? []), ...findMoments(log).slice(0, -1)]);
     if (moments.length === 0) {
       await site.record(step, ran, log);
       return ran;
@@ -110,6 +120,7 @@ export async function recoverThroughCuts(site: Site): Promise<string> {
   ).catch((error: Error) => {
     throw new Error(`after ${cuts.length} power cuts: ${error.message}`);
   });
+  await assertTrueRecord(flushed);
   const counts = cluster.hosts.map(
     ({ id }) => `${cuts.filter((cut) => cut === id).length} on ${id}`,
   );
@@ -117,6 +128,23 @@ export async function recoverThroughCuts(site: Site): Promise<string> {
     throw new Error(`a host has had no power cut: ${counts.join(', ')}`);
   }
   return `${cuts.length} power cuts (${counts.join(', ')}) at ${passed.size} moments; ${cluster.network.cutKind}`;
+}
+
+/** The logs have kept what the lab saw in them before each cut, and `plan record` tells the recovery from them. */
+async function assertTrueRecord(flushed: ReadonlyMap<Host, readonly string[]>): Promise<void> {
+  const entries = [];
+  for (const [host, moments] of flushed) {
+    const log = await readRecoveryLog(host);
+    const missing = new Set(moments).difference(new Set(findMoments(log)));
+    assert.deepEqual([...missing], [], `the log of ${host.id} has lost steps`);
+    entries.push(...readRecord(log, host.id).entries);
+  }
+  const summary = buildTimeline(entries).summaries.at(-1);
+  assert.ok(
+    summary?.events.some(({ kind }) => kind === 'quorum'),
+    'the record lacks the return of quorum',
+  );
+  assert.ok(summary?.verdict.isVerified, summary?.verdict.text ?? 'the record has no recovery');
 }
 
 /**

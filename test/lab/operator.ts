@@ -2,37 +2,24 @@
 // recover-command.ts uses recover.sh instead.
 
 import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
+import type { Plan, Role } from '../../compiler/plan/ir.ts';
+import { jobs } from '../../compiler/plan/jobs.ts';
+import { formatCommand, getFirstRecoveryHost, listCommands } from '../../compiler/plan/steps.ts';
 import { type Cluster, type Host, hostOf, restartDocker, serversOf } from './cluster.ts';
 import { attempt, begin, copyIn, rootOf, run } from './machines.ts';
 
 /** What an inventory says about a host at the incident. */
 export type HostState = 'alive' | 'returning' | 'replaced' | 'gone' | 'lost';
 
-/** A script as plan.json lists it. */
+/** One way to run a script of the bundle. */
 export type Script = {
+  /** The script's path, followed by the options that name the hosts involved. */
   readonly path: string;
-  readonly role:
-    | 'prepare'
-    | 'restore'
-    | 'rewrite'
-    | 'start'
-    | 'reattach'
-    | 'remove'
-    | 'join'
-    | 're-add'
-    | 'client-swarm'
-    | 'client-clear'
-    | 'client-join'
-    | 'clients'
-    | 'verify'
-    | 'snapshot'
-    | 'rehearse'
-    | 'install-timer'
-    | 'undo';
+  readonly role: Role;
   /** The host it runs on. */
   readonly host: string;
   /** The host that it acts on. */
@@ -40,11 +27,9 @@ export type Script = {
   readonly when: 'always' | 'if-needed' | 'before' | 'undo';
 };
 
-/** A compiled bundle: its directory, and its scripts in execution order. */
+/** A compiled bundle: its directory, and the scripts of a recovery on one server in execution order. */
 export type Bundle = {
   readonly directory: string;
-  /** The recovery host's subdirectory, if `directory` has one for every server. */
-  readonly subdirectory?: string;
   readonly scripts: readonly Script[];
 };
 
@@ -106,7 +91,7 @@ export function inventoryOf(
 /**
  * Compiles an inventory with the built compiler.
  *
- * @param candidate the recovery host to select from a pre-incident bundle.
+ * @param candidate the recovery host, if the bundle can recover on any server.
  */
 export async function compileBundle(
   cluster: Cluster,
@@ -127,7 +112,7 @@ export async function compileBundle(
     quiet: true,
   })`${process.execPath} ${cli} compile ${file} --out ${goal} --no-lint ${options}`;
   if (answer.exitCode !== 0) throw new Error(`compile failed: ${answer.stdout}${answer.stderr}`);
-  return readBundle(candidate === null ? goal : join(goal, candidate));
+  return readBundle(goal, candidate);
 }
 
 /** Compiles a bundle that declares no losses. All of it is copied to the hosts; host-1 will recover. */
@@ -139,13 +124,23 @@ export async function compileHealthyBundle(
   const inventory = { ...inventoryOf(cluster, {}, {}, stackFile), cluster: name, before };
   const tools = process.env.PLAN_LAB_TOOLS;
   const options = tools === undefined ? [] : ['--tools', tools];
-  const { directory, scripts } = await compileBundle(cluster, inventory, name, 'host-1', options);
-  return { directory: join(directory, '..'), subdirectory: 'host-1', scripts };
+  return compileBundle(cluster, inventory, name, 'host-1', options);
 }
 
-async function readBundle(directory: string): Promise<Bundle> {
-  const plan = JSON.parse(await readFile(join(directory, 'plan.json'), 'utf8')) as Bundle;
-  return { directory, scripts: plan.scripts };
+async function readBundle(directory: string, candidate: string | null): Promise<Bundle> {
+  const plan = JSON.parse(await readFile(join(directory, 'plan.json'), 'utf8')) as Plan;
+  const recoveryHost = candidate ?? getFirstRecoveryHost(plan);
+  const steps = listCommands(plan, recoveryHost).map(
+    (command): Script => ({ ...command, path: formatCommand(command), subject: command.target }),
+  );
+  const hosts = [...new Set([recoveryHost, ...plan.quorum.servers])];
+  const others = (['snapshot', 'rehearse', 'install-timer', 'undo'] as const).flatMap((role) =>
+    hosts.map((host): Script => {
+      const path = `${jobs[role].file} --host ${host}`;
+      return { path, role, host, subject: host, when: role === 'undo' ? 'undo' : 'before' };
+    }),
+  );
+  return { directory, scripts: [...steps, ...others] };
 }
 
 /** Copies the bundle to every existing machine, and returns the operator. */
@@ -205,11 +200,11 @@ export async function runScript(
 ): Promise<ScriptRun> {
   const script = scriptAt(operator.bundle, path);
   const host = hostOf(operator.cluster, script.host);
-  const file = join(operator.bundle.subdirectory ?? '', path);
+  const [file = '', ...hosts] = path.split(' ');
   const excuses = excuseRecordOnlyDatabases(operator.cluster, [script.role]);
   // With --verbose, the output lists every change: see changesOf.
   const ran = {
-    ...(await runOnHost(operator, host, file, [...options, ...excuses, '--verbose'])),
+    ...(await runOnHost(operator, host, file, [...hosts, ...options, ...excuses, '--verbose'])),
     path,
   };
   operator.runs.push(ran);
@@ -219,13 +214,16 @@ export async function runScript(
 
 /** The options that scripts of these roles advise for a database that they cannot query. */
 export function excuseRecordOnlyDatabases(
-  { recordOnlyDatabases }: Cluster,
+  { recordOnlyDatabases, hosts }: Cluster,
   roles: readonly Script['role'][],
 ): readonly string[] {
   const databases = [...recordOnlyDatabases].join();
   if (databases === '') return [];
+  // Such a database has at most one node on each host.
+  const nodes = [...recordOnlyDatabases].flatMap((id) => hosts.map((_, at) => `${id}=n${at + 1}`));
   return [
     ...(roles.includes('remove') ? ['--accept-divergence', databases] : []),
+    ...(roles.includes('re-add') ? ['--open-node', nodes.join()] : []),
     ...(roles.includes('verify') ? ['--skip-verification', databases] : []),
   ];
 }
@@ -259,9 +257,9 @@ export async function recordRun(operator: Operator, ran: ScriptRun): Promise<voi
 
 /** Records each script that a run of recover.sh has applied, according to what it has added to the log. */
 export function recordAppliedScripts(operator: Operator, ran: ScriptRun, log: string): void {
-  for (const { path } of operator.bundle.scripts) {
-    if (log.includes(`  ${basename(path)}  All checks passed`))
-      operator.runs.push({ ...ran, path });
+  for (const { path, role, host, subject } of operator.bundle.scripts) {
+    const name = `${role}${subject === host ? '' : `:${subject}`}@${host}`;
+    if (log.includes(`  ${name}:  {"event":"start"`)) operator.runs.push({ ...ran, path });
   }
 }
 
@@ -285,8 +283,8 @@ export async function runUntil(
 ): Promise<ReturnType<typeof begin>> {
   const host = hostOf(operator.cluster, scriptAt(operator.bundle, path).host);
   const seen = (await readRecoveryLog(host)).length;
-  const file = join(operator.carried, operator.bundle.subdirectory ?? '', path);
-  const argv = [...operator.shell, 'bash', file, '--apply', ...options];
+  const command = join(operator.carried, path).split(' ');
+  const argv = [...operator.shell, 'bash', ...command, '--apply', ...options];
   const script = begin(host.machine, argv, { ownSession: true });
   let over = false;
   void script.done.then(() => {
@@ -310,7 +308,7 @@ export async function runUntil(
 }
 
 export function scriptAt(bundle: Bundle, path: string): Script {
-  const script = bundle.scripts.find((one) => one.path === path);
+  const script = bundle.scripts.find((one) => `${one.path} `.startsWith(`${path} `));
   if (script === undefined) throw new Error(`no script ${path} in this bundle`);
   return script;
 }
@@ -430,7 +428,9 @@ export function fencing(
   const off = serversOf(operator.cluster)
     .filter(({ id, machine }) => machine.power.pid === null || stopped.includes(id))
     .filter(({ id }) => id !== script.host);
-  return off.length === 0 ? [] : ['--fenced', off.map((host) => host.id).join(',')];
+  return off.length === 0
+    ? []
+    : ['--fenced', off.map((host) => host.id).join(','), '--no-partition'];
 }
 
 async function verifyDryRun(

@@ -1,7 +1,7 @@
 // Packs per-host archives with bundled tools, and unpacks them on hosts that have no tools.
 
 import { readFileSync } from 'node:fs';
-import { copyFile, mkdir } from 'node:fs/promises';
+import { copyFile, mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $, which } from 'zx';
@@ -74,8 +74,8 @@ export async function unpackOn(
   const [first = '', second = ''] = lines.map((line) => line.replace('HOST', id));
   const typed = await run(machine, ['bash', '-c', `cd /root && ${first}\n${second}`]);
   if (!typed.stdout.endsWith('checksums match\n')) throw new Error(`${id}: ${typed.stdout}`);
-  const there = await run(machine, ['find', join('/root', folder), '-name', '*-on-*.sh']);
-  const own = bundle.scripts.filter(({ host }) => host === id);
+  const there = await run(machine, ['find', join('/root', folder), '-name', '[1-8]-*.sh']);
+  const own = await readdir(join(bundle.directory, id));
   if (there.stdout.trim().split('\n').length !== own.length) {
     throw new Error(
       `${id} has not exactly its own scripts in ${dirname(archive)}:\n${there.stdout}`,

@@ -59,7 +59,8 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
     const waiting = story.replaced?.find((id) =>
       step.options.join(' ').includes(`--replace ${id}`),
     );
-    if (waiting === undefined || (status !== 0 && findMissingHost(output) === undefined)) return;
+    const hasFailed = status !== 0 && status !== 3;
+    if (waiting === undefined || (hasFailed && findMissingHost(output) === undefined)) return;
     return [await arrive(scriptOf(bundle, 'join', waiting), findMoves(output))];
   };
 
@@ -77,7 +78,7 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
   const first = scriptOf(bundle, 'prepare');
   await operate(
     {
-      run: ({ host, options }) => runRecover(operator, host, options, [0, 64, 75, 78]),
+      run: ({ host, options }) => runRecover(operator, host, options, [0, 3, 64, 75, 78]),
       rules: [
         returnToNewMachine,
         finish,
@@ -105,7 +106,7 @@ export async function runRecover(
 ): Promise<ScriptRun> {
   const host = hostOf(operator.cluster, hostId);
   const offset = (await readRecoveryLog(host)).length;
-  const excuses = excuseRecordOnlyDatabases(operator.cluster, ['remove', 'verify']);
+  const excuses = excuseRecordOnlyDatabases(operator.cluster, ['remove', 're-add', 'verify']);
   const ran = await runOnHost(operator, host, 'recover.sh', [
     '--yes',
     ...getAddressOptions(host),

@@ -10,13 +10,7 @@ import type { State } from './state.ts';
 /** One list of names for each kind of resource. A name is unique for the resource's lifetime. */
 export type Computer = Readonly<Record<Kind, ReadonlySet<string>>>;
 type Kind =
-  | 'processes'
-  | 'namespaces'
-  | 'mounts'
-  | 'loop devices'
-  | 'links'
-  | 'cgroups'
-  | 'lab files';
+  'processes' | 'namespaces' | 'mounts' | 'loop devices' | 'links' | 'cgroups' | 'lab files';
 
 /** Lists the current resources, except for kernel threads, which come and go by themselves. */
 export async function listResources(directory: string): Promise<Computer> {

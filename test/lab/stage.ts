@@ -326,7 +326,9 @@ export async function loseAndRecover(
 }
 
 /** What is on each host's disk now, before the first script. */
-async function markFiles(cluster: Cluster): Promise<ReadonlyMap<string, readonly FileMark[]>> {
+export async function markFiles(
+  cluster: Cluster,
+): Promise<ReadonlyMap<string, readonly FileMark[]>> {
   const files = new Map<string, readonly FileMark[]>();
   for (const host of cluster.hosts) files.set(host.id, await dataFiles(host));
   return files;

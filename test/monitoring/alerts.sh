@@ -7,7 +7,7 @@ if (($$ != 1)); then
   bash test/packages.sh .cache/prometheus bookworm prometheus prometheus-node-exporter
   WORK=$(mktemp -d)
   export WORK
-  test/tools/tsx test/monitoring/emit.ts "${WORK}"
+  test/tools/node test/monitoring/emit.ts "${WORK}"
   status=0
   space=(unshare --net --pid --fork --kill-child --mount-proc)
   ((EUID == 0)) || space+=(--map-root-user)

@@ -8,7 +8,7 @@ import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { sha256 } from '../../compiler/io/sha256.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
 import type { Plan } from '../../compiler/plan/ir.ts';
 import { toolPath } from '../../compiler/tools/tool.ts';
 
@@ -24,9 +24,8 @@ function planWith(settings: object): Plan {
   const recovery = { tools: { directory: join(directory, 'tools') } };
   const text = JSON.stringify({ cluster: 'acme', hosts, recovery, ...settings });
   const parsed = parseInventory(text, 'inventory.json');
-  const [plan] = parsed.ok ? buildPlans(parsed.inventory) : [];
-  if (plan === undefined) throw new Error(JSON.stringify(parsed));
-  return plan;
+  if (!parsed.ok) throw new Error(JSON.stringify(parsed));
+  return buildPlan(parsed.inventory);
 }
 
 function write(variant: string, path: string, text: string): void {
@@ -64,7 +63,9 @@ const variants = {
     })),
   }),
   https: planWith({ api: { scheme: 'https', ...apiFiles } }),
-  'off-host': planWith({ before: { rsync: '/backup/', schedule: 'hourly' } }),
+  'off-host': planWith({
+    before: { rsync: '/backup/', allowUnencrypted: true, schedule: 'hourly' },
+  }),
   'stack-file': planWith({ swarm: { stackFile: '/etc/stack.yaml' } }),
   systemd: planWith({
     orchestrator: 'systemd',

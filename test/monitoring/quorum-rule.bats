@@ -3,7 +3,7 @@
 
 setup_file() {
   cd "${BATS_TEST_DIRNAME}/../.."
-  test/tools/tsx test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
+  test/tools/node test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
 }
 
 setup() {
@@ -11,8 +11,8 @@ setup() {
   bats_load_library bats-assert
   load watched
   load ../tools/shell-errors
-  local quorum # that subject of phase 1, with its jq programs inlined
-  quorum=$(awk '/^# ==== / { inside = $4 == "Quorum" } inside' "${GENERATED}/three-servers-two-lost/01-prepare-on-host-1.sh")
+  local quorum # that subject of the check, with its jq programs inlined
+  quorum=$(awk '/^# ==== / { inside = $4 == "Quorum" } inside' "${GENERATED}/three-servers-two-lost/check.sh")
   # shellcheck source=/dev/null
   source /dev/stdin <<<"${quorum}"
 }

@@ -8,7 +8,7 @@ if (($$ != 1)); then
   if [[ "${1:-}" == '--quick-jq' ]]; then bash test/scripts/quick-jq.sh; fi
   exec bash test/host/isolate.sh bash test/monitoring/triage.sh "$@"
 fi
-test/tools/tsx test/monitoring/emit.ts "${WORK}" || exit
+test/tools/node test/monitoring/emit.ts "${WORK}" || exit
 if [[ "${1:-}" == '--quick-jq' ]]; then
   mkdir "${WORK}/tools"
   bash test/scripts/quick-jq.sh "${WORK}/lib" "${WORK}/jq"
@@ -27,6 +27,12 @@ expect_status() {
   check "${title} (status ${status})" test "${status}" = "${expected}"
 }
 
+expect_watch_status() {
+  local expected="$1" title="$2" status=0
+  bash "${WORK}/default/before/watch.sh" >"${stdout}" 2>"${stderr}" </dev/null || status="$?"
+  check "${title} (status ${status})" test "${status}" = "${expected}"
+}
+
 expect_no_text() { check "does not print: $1" test -z "$(grep -F -- "$1" "${stdout}" "${stderr}")"; }
 
 expect_json() {
@@ -36,7 +42,7 @@ expect_json() {
 }
 
 expect_valid_evidence() {
-  check 'matches the schema' grep -q 'as the schema says' <(test/tools/tsx test/scripts/evidence.ts "${stdout}")
+  check 'matches the schema' grep -q 'as the schema says' <(test/tools/node test/scripts/evidence.ts "${stdout}")
 }
 
 # shellcheck source=test/monitoring/cluster.bash
@@ -137,14 +143,14 @@ bash "${WORK}/default/triage.sh" --host host-1 >"${stdout}" 2>"${stderr}"
 expect_text "UNKNOWN  the file system of ${backups} does not respond"
 expect_text 'OK       Docker and the Swarm are working'
 rm -- "${WORK}/swarm/delay"
-expect_status 3 'watch.sh does not hang on the share either' --watch-line
+expect_watch_status 3 'watch.sh does not hang on the share either'
 expect_text 'snapshots does not respond'
 exec {share}>&-
 umount --lazy "${backups}"
 
 printf '%s\n' "time $(date +%s)" "file ${archive}" 'complete yes' \
   | tee "${DATA}/plan-recovery/backup" >"${DATA}/plan-recovery/off-host-copy"
-expect_status 1 'watch.sh misses only a rehearsal' --watch-line
+expect_watch_status 1 'watch.sh misses only a rehearsal'
 expect_text 'WARNING: no rehearsal found; 3 of 3 voters healthy; an etcd certificate expires in 399 days;'
 expect_text 'quota_used=0%'
 TIMEFORMAT='%U %S'
@@ -166,7 +172,7 @@ kill_members 3
 wait_for_leader 1 2
 expect_status 0 'two of three members'
 expect_text 'Quorum is intact. If a recovery is in progress'
-expect_status 1 'watch.sh warns' --watch-line
+expect_watch_status 1 'watch.sh warns'
 expect_text 'WARNING: 2 of 3 voters healthy, one more failure'
 
 kill_members 2
@@ -180,7 +186,7 @@ expect_text 'phase 1 revives the Swarm'
 expect_json '[.verdict.state, .data.state, .data.revision, .hosts[].etcd]' \
   "[\"lost\",\"running\",${revision},\"no-leader\",\"closed\",\"closed\"]"
 check 'no file was created' diff "${WORK}/files" <(find "${DATA}" | sort)
-expect_status 2 'watch.sh is critical' --watch-line
+expect_watch_status 2 'watch.sh is critical'
 expect_text 'CRITICAL: etcd has no leader: run triage.sh;'
 variant=two-servers expect_status 75 'a voter that the inventory lacks may be alive'
 expect_text 'voting members missing from the inventory: host-3'
@@ -218,7 +224,7 @@ start_member 1
 retry responds_with 1:2380/members host-1
 expect_status 3 'a member that restarted without a leader' --json --limit 8
 expect_json '[.hosts["host-1"].etcd, .data.revision]' "[\"no-leader\",${revision}]"
-expect_status 2 'watch.sh sees it too' --watch-line
+expect_watch_status 2 'watch.sh sees it too'
 
 kill_members 1
 echo "$$" >"${WORK}/swarm/pid"
@@ -259,16 +265,13 @@ expect_json '.snapshots[] | [.checksum, .revision]' "[\"good\",${archived_revisi
 mv -- /data/away "${DATA}"
 
 echo '# Comparing evidence'
-for host in host-1 host-2; do
-  install -D /dev/stdin "${WORK}/default/${host}/plan.json" <<<"{\"recovery\": {\"host\": \"${host}\"}}"
-done
 expect_status 0 'a backup is the best source' --compare "${WORK}/new-machine.json"
 expect_text "run: bash recover.sh --from '${archive}'"
 jq '.time |= (fromdate + 60 | todate) | .host = "host-2" | .data.revision = 99 | .hosts["host-2"] = .hosts["host-1"]
   | .hosts["host-1"] = {mode: "server", etcd: "closed"}' "${WORK}/evidence-host-1.json" >"${WORK}/evidence-host-2.json"
 expect_status 0 'the highest revision wins' --compare "${WORK}"/evidence-*.json --without host-3
 expect_text 'Recover on host-2: it has the highest revision'
-expect_text "Bundle: ${WORK}/default/host-2"
+expect_text 'Next: on host-2, in its copy of this bundle'
 echo '{' >"${WORK}/evidence-bad.json"
 expect_status 78 'an unreadable file prevents a recommendation' --compare "${WORK}"/evidence-*.json --json
 expect_json '[.host, (.ranking | length), (.problems[0] | contains("not valid JSON"))]' '[null,2,true]'
@@ -299,7 +302,7 @@ kill -CONT "${MEMBER_PIDS[2]}"
 wait_for_leader 1 2 3
 expect_status 0 'two voters and a learner' --json
 expect_json '.verdict | [.servers, .quorum]' '[2,2]'
-expect_status 1 'watch.sh counts two voters' --watch-line
+expect_watch_status 1 'watch.sh counts two voters'
 expect_text '2 of 2 voters healthy'
 kill_members 2
 wait_for_no_leader

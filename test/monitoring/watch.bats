@@ -3,7 +3,7 @@
 
 setup_file() {
   cd "${BATS_TEST_DIRNAME}/../.."
-  test/tools/tsx test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
+  test/tools/node test/monitoring/emit.ts "${BATS_FILE_TMPDIR}"
 }
 
 setup() {
@@ -31,16 +31,16 @@ assert_metric() {
   assert_equal "${name} ${found}" "${name} ${expected}"
 }
 
-@test "a healthy cluster is OK, with every released metric, also through triage.sh" {
+@test "a healthy cluster is OK, with every released metric" {
   assert_status_line 0 '3 of 3 voters healthy; an etcd certificate expires in (399|400) days; last backup 0 hours ago'
   for name in voters needed tolerated snapshot_age certificate_days rehearsal_age rehearsal_passed; do
     assert_output --regexp "\|.* ${name}=[0-9]"
   done
   cd "${root}"
-  run bash triage.sh --watch-line
+  run bash before/watch.sh
   assert_success
   assert_output --partial 'OK: 3 of 3 voters'
-  run bash triage.sh --metrics
+  run bash before/watch.sh --metrics
   assert_success
   for name in {watch,snapshot,certificate_expiry,rehearsal}_timestamp_seconds {watch,rehearsal}_success \
     etcd_{has_leader,voters,voters_needed,losses_tolerated}; do
@@ -114,6 +114,7 @@ assert_metric() {
   issue_certificate 5
   assert_status_line 2 'expires in [45] days'
   issue_certificate 20000
+  issue_certificate 20000 "${data}/certificates/ca"
   assert_status_line 0 'expires in (19999|20000) days'
   issue_certificate 20 "${data}/certificates/ca"
   assert_status_line 1 'expires in (19|20) days'
@@ -187,7 +188,7 @@ END
   touch "${directory}"/{id,started}
   assert_status_line 1 'recovery acme-host-1-0123456789ab-1 is unfinished \(started\)'
   assert_metric recovery_unfinished 1
-  touch "${directory}/07-verify-on-host-1.sh.done"
+  touch "${directory}/verify.host-1.done"
   assert_metric recovery_unfinished 0
 }
 

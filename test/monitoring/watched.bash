@@ -30,6 +30,7 @@ CURL
   set_database_size 20480
   set_host host-1
   issue_certificate 400
+  cp "${data}"/certificates/{etcd-user,ca}.crt
   touch "${root}/backup.tar"
   write_status backup now "file ${root}/backup.tar" 'complete yes'
   write_status off-host-copy now

@@ -5,15 +5,15 @@ load ../scripts/world
 
 three='three-servers-two-lost'
 five='five-servers-and-clients'
-prepare="${three}/01-prepare-on-host-1.sh"
-restore="${three}/02-restore-on-host-1.sh"
-rewrite="${three}/03-rewrite-on-host-1.sh"
-start="${three}/04-start-on-host-1.sh"
-reattach="${three}/05-reattach-on-host-2.sh"
-verify="${three}/07-verify-on-host-1.sh"
-remove="${three}/if-needed/01-remove-host-2-on-host-1.sh"
-join="${three}/if-needed/03-join-on-host-2.sh"
-undo="${three}/undo/undo-on-host-1.sh"
+prepare="${three}/host-1/1-prepare.sh"
+restore="${three}/host-1/2-restore.sh"
+rewrite="${three}/host-1/3-rewrite.sh"
+start="${three}/host-1/4-start.sh"
+reattach="${three}/host-2/6-reattach.sh"
+verify="${three}/host-1/8-verify.sh"
+remove="${three}/host-1/5-remove.sh:host-2"
+join="${three}/host-2/6-join.sh"
+undo="${three}/rollback.sh@host-1"
 fenced=(--fenced 'host-2,host-3')
 data='data/pgedge/control-plane'
 
@@ -74,7 +74,7 @@ world_before_full_restore() {
 # host-2 has been reattached, and host-3 has been removed.
 world_with_two_voters() {
   world_after "${reattach}"
-  cache_world applied "${three}/if-needed/02-remove-host-3-on-host-1.sh"
+  cache_world applied "${three}/host-1/5-remove.sh:host-3"
 }
 
 # Compiles the bundle `seven`: seven servers, of which host-1 to host-3 have survived.
@@ -187,6 +187,14 @@ recovered() {
   assert_sound
 }
 
+# undecided DATABASE [OPTION...]: recover.sh --yes on host-1 gets to the end, where that database needs a decision.
+undecided() {
+  recover host-1 --yes "${@:2}"
+  assert_ended 3
+  assert_line --index -1 --partial "$1 still needs your decision"
+  assert_sound
+}
+
 # type_on HOST 'BUNDLE/SCRIPT [OPTION...]' [LINE...] powers the host on, runs the command in a terminal there, and types
 # these lines.
 type_on() {
@@ -200,11 +208,12 @@ type_on() {
 # run_function BUNDLE/SCRIPT CODE runs the code in place of the script's preflight checks.
 run_function() {
   find_script "$1"
+  mkdir -p "${WORLD}/tmp/folder"
   {
     head -n -1 -- "${SCRIPT}"
-    printf 'preflight() {\n%s\nexit\n}\nmain\n' "$2"
-  } >"${WORLD}/tmp/function.sh"
-  run on_machine "${HOST}" "${WORLD}/tmp/function.sh"
+    printf 'preflight() {\n%s\nexit\n}\nmain "$@"\n' "$2"
+  } >"${WORLD}/tmp/folder/function.sh"
+  run on_machine "${HOST}" "${WORLD}/tmp/folder/function.sh" "${SCRIPT_OPTIONS[@]}"
 }
 
 # ---- assertions
@@ -217,7 +226,7 @@ record_changes() {
 # The scripts have made every change that they list without a condition, and none that they list as rare.
 assert_usual_changes() {
   local problems
-  problems=$(cd "${TEST_HOME}/.." && test/tools/tsx test/changes/check.ts --usual "${WORLD}/changes") || fail "${problems}"
+  problems=$(cd "${TEST_HOME}/.." && test/tools/node test/changes/check.ts --usual "${WORLD}/changes") || fail "${problems}"
 }
 
 assert_fix() {

@@ -30,8 +30,8 @@ load case
   WORLD_HOST=host-1 run script --quiet --return --command \
     "'${WORLD_HOME}/enter' bash '${GENERATED}/${three}/recover.sh' ${fenced[*]}" /dev/null <<<$'show\nno'
   assert_ended 3
-  assert_output --regexp 'swarm init --force-new-cluster.*02-restore.* mv etcd .*03-rewrite.* etcd --data-dir etcd '
-  assert_output --regexp '04-start.* service update --replicas 1 [.]+ control-plane_host-1.*Type yes'
+  assert_output --regexp 'swarm init --force-new-cluster.*2-restore.* mv etcd .*3-rewrite.* etcd --data-dir etcd '
+  assert_output --regexp '4-start.* service update --replicas 1 [.]+ control-plane_host-1.*Type yes'
 }
 
 @test "a planted change is reported with the comment to add" {
@@ -40,14 +40,14 @@ load case
   run_function "${restore}" 'docker service scale --detach control-plane_host-3=0; cp -- /etc/passwd /etc/planted'
   assert_success
   # Take the record away from the suite, which would otherwise fail.
-  read -r digest _ < <(sha1sum "${WORLD}/tmp/function.sh")
+  read -r digest _ < <(sha1sum "${WORLD}/tmp/folder/function.sh")
   mkdir "${recorded}"
   mv -- "${WORLD_SUITE}/changes/${digest}".* "${recorded}"
   cd "${TEST_HOME}/.."
-  run test/tools/tsx test/changes/check.ts "${recorded}"
+  run test/tools/node test/changes/check.ts "${recorded}"
   assert_failure
-  assert_line '02-restore-on-host-1.sh does not list:  # Change: docker service scale control-plane_host-3=0'
-  assert_line '02-restore-on-host-1.sh does not list:  # Change: write /etc/planted'
+  assert_line 'host-1/2-restore.sh does not list:  # Change: docker service scale control-plane_host-3=0'
+  assert_line 'host-1/2-restore.sh does not list:  # Change: write /etc/planted'
 }
 
 # bats test_tags=exhaustive
@@ -57,10 +57,10 @@ load case
   compile_variant off-host "${three}" \
     ".before = {keep: 1, rsync: \"backup@vault:acme/\", rclone: \"vault:acme\", recipients: [\"${recipient}\"]}"
   WORLD_INTACT=yes build_world off-host
-  applied off-host/before/snapshot-on-host-1.sh
-  pass_time 60
+  applied off-host/before/backup.sh@host-1
+  pass_time $((25 * 3600))
   clear_journal
-  applied off-host/before/snapshot-on-host-1.sh
+  applied off-host/before/backup.sh@host-1
   assert_ran ' rm -- /.*/snapshots/acme-host-1-.*tar$'
   assert_ran ' find .*/encrypted/ .* -delete$'
   assert_ran ' rsync .* backup@vault:acme/$'
@@ -69,24 +69,24 @@ load case
 
 # bats test_tags=exhaustive
 @test "the rehearsal's download of the off-host copy is listed" {
-  compile_variant rsync-only "${three}" '.before = {rsync: "backup@vault:acme/"}'
+  compile_variant rsync-only "${three}" '.before = {rsync: "backup@vault:acme/", allowUnencrypted: true}'
   WORLD_INTACT=yes build_world rsync-only
-  applied rsync-only/before/snapshot-on-host-1.sh
-  applied rsync-only/before/rehearse-on-host-1.sh
+  applied rsync-only/before/backup.sh@host-1
+  applied rsync-only/before/rehearse.sh@host-1
   assert_ran ' rsync .* backup@vault:acme/.*\.tar .*/copy/$'
 }
 
 @test "installing and removing the start guard is listed" {
   WORLD_INTACT=yes build_world systemd
-  applied systemd/before/install-timer-on-host-1.sh
+  applied systemd/before/install-timer.sh@host-1
   assert [ -e "${WORLD}"/disk/host-1/etc/systemd/system/*.service.d/plan-start-guard.conf ]
-  applied systemd/before/install-timer-on-host-1.sh --remove
+  applied systemd/before/install-timer.sh@host-1 --remove
   refute [ -e "${WORLD}"/disk/host-1/etc/systemd/system/*.service.d/plan-start-guard.conf ]
 }
 
 # back_up_and_lose FILE takes a backup of host-1 to /root/backup.tar, and then loses every server and that file.
 back_up_and_lose() {
-  applied "${bundle}/before/snapshot-on-host-1.sh"
+  applied "${bundle}/before/backup.sh@host-1"
   cp -- "$(data_path host-1 plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
   lose_hosts host-2 host-3
   replace_machine host-1
@@ -98,7 +98,7 @@ back_up_and_lose() {
   WORLD_INTACT=yes build_world systemd
   config="${WORLD}/disk/host-1$(get_state config-file)"
   back_up_and_lose "${config}"
-  applied systemd/01-prepare-on-host-1.sh "${fenced[@]}" --from /root/backup.tar
+  applied systemd/host-1/1-prepare.sh "${fenced[@]}" --from /root/backup.tar
   assert [ -s "${config}" ]
 }
 
@@ -109,6 +109,6 @@ back_up_and_lose() {
   WORLD_INTACT=yes build_world named-stack
   rm -- "${stack_file}"
   back_up_and_lose "${stack_file}"
-  applied named-stack/01-prepare-on-host-1.sh "${fenced[@]}" --from /root/backup.tar
+  applied named-stack/host-1/1-prepare.sh "${fenced[@]}" --from /root/backup.tar
   assert [ -s "${stack_file}" ]
 }

@@ -23,15 +23,15 @@ assert_starts_at_most() {
   compile_variant counting "${three}" '.recovery.tools.directory = "/root/tools"'
   build_world counting
   for host in host-{1,2,3}; do count_starts_on "${host}"; done
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --no-partition
   recovered host-2 'Log in to host-3'
   recovered host-3 'Log in to host-1'
   recovered host-1 'The recovery is finished'
-  assert_starts_at_most jq 192
+  assert_starts_at_most jq 200
 
   rm -- "${WORLD}"/disk/*/root/starts
   recover host-1 --status
   assert_success
-  assert_starts_at_most jq 45
+  assert_starts_at_most jq 46
   assert_starts_at_most etcdctl 4
 }

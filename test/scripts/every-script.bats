@@ -5,12 +5,15 @@ load case
 
 # CI runs the three-server example, the restore after a total loss, and the first script of each kind that they lack.
 register_tests() {
-  local script kind tags
+  local bundle plan script kind tags
   local -A seen=()
-  for script in "${GENERATED}"/{"${three}","${five}",total-loss,guide-rejoin}/{,if-needed/}[0-9]*.sh; do
-    script="${script#"${GENERATED}/"}"
-    [[ "${script##*/}" =~ ^[0-9]+-(join-client|start-clients|[a-z]+) ]] && kind="${BASH_REMATCH[1]}"
-    if [[ "${script}" == "${three}"/* || "${script}" == total-loss/0[1-5]* || -z "${seen["${kind}"]:-}" ]]; then
+  for script in $(for bundle in "${three}" "${five}" total-loss guide-rejoin; do
+    plan="${GENERATED}/${bundle}/plan.json"
+    list_steps | jq -r --arg bundle "${bundle}" '.[] | select(.when == "always" or (.role | IN("re-add", "client-swarm") | not))
+      | "\($bundle)/\(.script)"'
+  done); do
+    kind="${script##*/}" kind="${kind%:*}"
+    if [[ "${script}" =~ ^("${three}"|total-loss/node-1/[1-4]|total-loss/node-2/6-reattach) || -z "${seen["${kind}"]:-}" ]]; then
       tags='slow'
     else
       tags='exhaustive'

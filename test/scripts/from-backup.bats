@@ -15,7 +15,7 @@ back_up_and_lose_quorum() {
   local host
   WORLD_INTACT=yes build_world "${three}"
   for host in host-1 host-2; do
-    applied "${three}/before/snapshot-on-${host}.sh"
+    applied "${three}/before/backup.sh@${host}"
     cp -- "$(data_path "${host}" plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/${host}.tar"
   done
   in_world write_to_clusters
@@ -30,7 +30,7 @@ back_up_and_lose_quorum() {
   fails 78 "etcd cannot read this host's data" "${prepare}" "${fenced[@]}"
   assert_line --regexp 'Backup: revision 4321, age 2 h .*\.tar$'
   backup=$(sed -n 's/.*Fix: .*--from \([^ ]*\).*/\1/p' <<<"${output}")
-  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}" --from "${backup}"
+  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}" --from "${backup}"
   assert_line --regexp 'Data loss: .* after revision 4321 .*2 h'
   assert_equal "$(get_revision "$(here etcd/member/snap/db)")" 1000004321
   assert_file_contains "$(run_dir host-1)/before/etcd/member/snap/db" corrupted
@@ -54,7 +54,7 @@ back_up_and_lose_quorum() {
 @test "a rollback leaves a new machine without the backup's credentials, so that it is not reattached" {
   replace_machine host-1
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
-  applied "${three}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  applied "${three}/rollback.sh@host-1" --drop-writes-since-restore
   assert_line --partial 'This machine has no data of the old cluster'
   assert_line --regexp 'Then start its servers: docker service scale --detach [^ ]+host-2=1 [^ ]+host-3=1$'
   assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
@@ -124,7 +124,7 @@ back_up_and_lose_quorum() {
 @test "a backup with a server that the inventory lacks is refused until that server is fenced too" {
   WORLD_INTACT=yes build_world "${three}"
   add_member old 8
-  applied "${three}/before/snapshot-on-host-1.sh"
+  applied "${three}/before/backup.sh@host-1"
   cp -- "$(here plan-recovery/snapshots)"/*.tar "${home}/host-1.tar"
   lose_hosts host-2 host-3
   replace_machine host-1
@@ -141,7 +141,7 @@ back_up_and_lose_quorum() {
 }
 
 @test "a backup saves etcd before it asks a database, and again only for a new baseline" {
-  local snapshot="${three}/before/snapshot-on-host-1.sh"
+  local snapshot="${three}/before/backup.sh@host-1"
   WORLD_INTACT=1 build_world "${three}"
   applied "${snapshot}"
   assert_output --regexp 'Saved: .*Record each database.*Saved: '

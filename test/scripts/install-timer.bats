@@ -2,7 +2,7 @@
 # The timers that save snapshots and rehearse. test/timer has a real systemd.
 load case
 
-install="${three}/before/install-timer-on-host-1.sh"
+install="${three}/before/install-timer.sh@host-1"
 place='/usr/local/lib/plan-acme-host-1'
 
 setup() {
@@ -22,7 +22,7 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   for kind in snapshot rehearse; do
     assert_file_contains "${WORLD}/disk/host-1/etc/systemd/system/plan-acme-host-1-${kind}.timer" \
       "Unit=plan-acme-host-1@${kind}.service"
-    run on_machine host-1 "${place}/before/${kind}-on-host-1.sh" --apply
+    run on_machine host-1 "${place}/run-job.sh" "${kind}" host-1
     assert_ended 0
   done
   # The install of uutils cannot replace a file with the contents of a pipe.
@@ -33,7 +33,7 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   applied "${install}" --remove
   assert_equal "$(units)" ''
   assert_equal "$(ls "${WORLD}/disk/host-1/usr/local/lib")" ''
-  assert_equal "$(find "$(here plan-recovery/snapshots)" -name '*.tar' | wc -l)" 3
+  assert_equal "$(find "$(here plan-recovery/snapshots)" -name '*.tar' | wc -l)" 4
   applied "${install}" --remove
 }
 
@@ -44,9 +44,9 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
 }
 
 @test "it refuses to run without the scripts that it installs" {
-  cp -- "${GENERATED}/${install}" "${WORLD}/disk/host-1/root/alone.sh"
+  cp -- "${GENERATED}/${install%@*}" "${WORLD}/disk/host-1/root/alone.sh"
   run on_machine host-1 /root/alone.sh --apply
-  assert_refuses 78 '/root/snapshot-on-host-1.sh is missing'
+  assert_refuses 78 '/root/backup.sh is missing'
 }
 
 @test "without a writable place for the scripts, no timer is installed" {

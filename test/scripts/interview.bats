@@ -3,8 +3,7 @@
 load case
 
 open_bundle() {
-  build_world before-the-incident/host-1
-  bundle='before-the-incident'
+  build_world before-the-incident
 }
 
 # answer LINE... runs recover.sh on host-1 without options.
@@ -49,7 +48,7 @@ answer() {
 @test "a new machine is asked for a backup and its key, which is neither shown nor saved" {
   local home="${WORLD}/disk/host-1/root" key
   WORLD_INTACT=yes open_bundle
-  applied "${bundle}/host-1/before/snapshot-on-host-1.sh"
+  applied "${bundle}/before/backup.sh@host-1"
   age-keygen -o "${WORLD}/tmp/key" 2>/dev/null
   key=$(grep AGE-SECRET "${WORLD}/tmp/key")
   age --encrypt --identity "${WORLD}/tmp/key" -o "${home}/a backup.age" "$(here plan-recovery/snapshots)"/*.tar
@@ -82,7 +81,36 @@ answer() {
 }
 
 @test "a server that the recovery itself has stopped is not asked about" {
-  world_after "${five}/01-prepare-on-eu-1.sh"
+  world_after "${five}/eu-1/1-prepare.sh"
   type_on eu-1 "${five}/recover.sh"
   assert_line --partial 'Not answering: eu-3'
+}
+
+# Eleven hosts in three zones. Only zone a, with one server and two client hosts, has survived.
+world_with_two_lost_zones() {
+  compile_variant zones "${three}" '.hosts = ["aaabbbbcccc" / "" | to_entries[] | (.key + 1) as $n | {id: "host-\($n)",
+    addresses: ["192.168.104.\($n)"], zone: .value, mode: (if $n | IN(1, 4, 5, 8, 9) then "server" else "client" end),
+    state: (if .value == "a" then "alive" else "returning" end)}]'
+  build_world zones
+}
+
+@test "each lost zone is asked about once, with exceptions, and is fenced by its name" {
+  world_with_two_lost_zones
+  answer 'return host-8=retire' 'replace retire' 'host-6=reattach' 'return host-6=replace' 'retire, host-8=return' b c no
+  assert_ended 3
+  assert_equal "$(grep -c 'Type one of: return, replace, retire' <<<"${output}")" 3
+  assert_output --partial 'Zone b (host-4, host-5, host-6, host-7) [return]: '
+  assert_line --regexp '^Are host-8 and host-9 powered off .* type c:'
+  assert_line --partial '--fenced host-4,host-5,host-8,host-9 --replace host-6 --retire host-9,host-10,host-11'
+
+  answer '' '' b no
+  assert_refuses 78 'c is not confirmed as fenced'
+}
+
+@test "the default answer for a zone keeps the earlier decisions" {
+  local code='declare -A LOST_HOST_ACTION_OF=([a]=retire [b]=retire)'
+  run bash -c "source '${TEST_HOME}/../templates/functions/01-base/lists.sh'
+    source '${TEST_HOME}/../templates/functions/20-interview/zones.sh'
+    ${code}; format_zone_decisions 'a b'; format_zone_decisions 'a b c'; parse_zone_answer b=replace 'a b c' ''"
+  assert_output $'retire\nreturn a=retire b=retire\na=retire\nb=replace\nc=return'
 }

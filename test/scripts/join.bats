@@ -5,10 +5,10 @@ load case
 @test "a host that is still registered cannot join as a new one" {
   world_before "${reattach}"
   refused 78 'the cluster still has a host entry for host-2' "${join}"
-  world_after guide-rejoin/04-start-on-host-1.sh
+  world_after guide-rejoin/host-1/4-start.sh
   set_control_plane host-4 off
-  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/if-needed/02-clear-on-host-4.sh
-  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh
+  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/host-4/7-clear.sh
+  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/host-1/7-join-client.sh:host-4
 }
 
 @test "a decision that an interrupted removal has left is ended by its rerun, or by the replacement" {
@@ -45,7 +45,7 @@ load case
 
 # bats test_tags=exhaustive
 @test "a client host that is down is named, and is no longer waited for once it has been removed" {
-  local clients='guide-rejoin/09-start-clients-on-host-1.sh'
+  local clients='guide-rejoin/host-1/7-start-clients.sh'
   world_before "${clients}"
   set_state users/"$(get_state current)"/host-host-4 another-password
   set_state host/host-4/cp failing
@@ -54,14 +54,14 @@ load case
   switch_off host-4
   fails 75 'host-4 is not a ready node' "${clients}"
   assert_fix 'Only if it is lost for good'
-  applied guide-rejoin/if-needed/01-remove-host-4-on-host-1.sh
+  applied guide-rejoin/host-1/5-remove.sh:host-4
   already_done "${clients}"
 }
 
 # bats test_tags=exhaustive
 @test "systemd: a removed host disables its old Patroni and service units before it joins" {
   local script unit="${WORLD}/disk/host-2/etc/systemd/system/patroni-app-n2.service"
-  script=$(cd "${GENERATED}" && echo systemd/if-needed/*-join-on-host-2.sh)
+  script='systemd/host-2/6-join.sh'
   world_before "${script}"
   mkdir -p "${unit%/*}" "$(data_path host-2 17/app-n2/data)"
   echo "ExecStart=/usr/bin/patroni $(get_state host/host-2/data)/17/app-n2/configs/patroni.yaml" >"${unit}"
@@ -150,7 +150,7 @@ load case
   assert_order 'docker pull hub:5000/cp:latest@sha256:1d' 'docker tag hub:5000/cp:latest@sha256:1d hub:5000/cp:latest'
 }
 
-clients='guide-rejoin/09-start-clients-on-host-1.sh'
+clients='guide-rejoin/host-1/7-start-clients.sh'
 
 @test "an old client host that is a new Swarm node keeps the digest that it has" {
   world_before "${clients}"

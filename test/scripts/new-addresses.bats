@@ -37,7 +37,7 @@ assert_repointed() {
   run jq -r '[.hosts[].addresses[0]] | join(" ")' "$(here plan-recovery/inventory.json)"
   assert_output '192.168.204.1 192.168.204.2 192.168.204.3 192.168.204.11'
   # Each host remembers the moves.
-  recovered host-2 'Log in to host-3 (192.168.204.3)'
+  recovered host-2 'The recovery is finished'
   refute_output --partial 192.168.104.
 }
 
@@ -96,7 +96,7 @@ assert_repointed() {
   move_machine host-2
   recovered host-2 'Log in to host-3' --host host-2 --address 192.168.204.2 "${token[@]}"
   recovered host-3 'Log in to host-1'
-  install -D -t "${copy}" "${GENERATED}/${verify}"
+  install -D -t "${copy}/host-1" "${GENERATED}/${verify}"
   applied "without-inventory/${verify#*/}"
   assert_output --partial 'correct these addresses in your inventory'
   refute [ -e "$(here plan-recovery/inventory.json)" ]
@@ -119,7 +119,7 @@ assert_repointed() {
 }
 
 @test "a wrong address is refused before anything changes" {
-  local script='movable/01-prepare-on-host-1.sh'
+  local script='movable/host-1/1-prepare.sh'
   world_with_moved_site
   switch_on host-1
   refused_with 78 "does not have host-1's address 192.168.104.1" "${script}"
@@ -135,7 +135,7 @@ assert_repointed() {
 }
 
 @test "the former address of the recovery host is probed, and must be fenced" {
-  local script='movable/01-prepare-on-host-1.sh'
+  local script='movable/host-1/1-prepare.sh'
   world_with_moved_site
   refused_with 78 'host-1 is not confirmed as fenced' "${script}" --address 192.168.204.1 "${fenced[@]}"
   assert_output --partial 'Is host-1 at its former address, 192.168.104.1, powered off'
@@ -145,16 +145,16 @@ assert_repointed() {
 
 @test "a key that cannot be certified again is reported with openssl's reason" {
   world_with_moved_site
-  applied movable/01-prepare-on-host-1.sh "${first_command[@]:2}"
-  applied movable/02-restore-on-host-1.sh
+  applied movable/host-1/1-prepare.sh "${first_command[@]:2}"
+  applied movable/host-1/2-restore.sh
   sed -i '/^-----/!s/.*/damaged/' "$(here certificates/etcd-server.key)" # complete, but not a key
-  fails 75 'could not make a signing request from certificates/etcd-server.crt' movable/03-rewrite-on-host-1.sh
+  fails 75 'could not make a signing request from certificates/etcd-server.crt' movable/host-1/3-rewrite.sh
   assert_output --partial 'private key'
 }
 
 @test "a dry run shows the changes with the new address" {
   world_with_moved_site
-  allowed movable/01-prepare-on-host-1.sh --address 192.168.204.1
+  allowed movable/host-1/1-prepare.sh --address 192.168.204.1
   assert_output --partial 'host-1=https://192.168.204.1:2380'
   assert_output --partial '! docker swarm leave --force'
 }
@@ -166,5 +166,5 @@ assert_repointed() {
   build_world movable-tls
   move_machine host-1
   cp -- "$(here certificates/etcd-server.crt)" "${WORLD}/disk/host-1/etc/api/api.crt"
-  refused_with 78 '/etc/api/api.crt does not cover 192.168.204.1' movable-tls/01-prepare-on-host-1.sh "${first_command[@]:2}"
+  refused_with 78 '/etc/api/api.crt does not cover 192.168.204.1' movable-tls/host-1/1-prepare.sh "${first_command[@]:2}"
 }

@@ -2,8 +2,8 @@
 # Creating a new Swarm in phase 1, and bringing the other hosts into it.
 load case
 
-create='total-loss/01-prepare-on-node-1.sh'
-enter='total-loss/05-reattach-on-node-2.sh'
+create='total-loss/node-1/1-prepare.sh'
+enter='total-loss/node-2/6-reattach.sh'
 stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 
 @test "the stack is deployed on a drained node, with Docker 20.10 and without a registry" {

@@ -28,13 +28,28 @@ load case
   assert_line --regexp 'ERROR: .*status 3: .*etcdutl snapshot restore plan-recovery/acme-host-1-'
   assert_equal "$(grep -c ERROR <<<"${output}")" 1
   assert_fix "bash ${GENERATED}/${restore} --apply"
-  assert_file_contains "$(here plan-recovery/log)" 'exit status 1'
+  assert_file_contains "$(here plan-recovery/log)" '{"event":"end","status":"1"'
+}
+
+@test "only a run that passes its checks with --apply records events" {
+  local log
+  build_world "${three}"
+  allowed "${prepare}" "${fenced[@]}"
+  log=$(here plan-recovery/log)
+  assert [ ! -e "${log}" ]
+  applied "${prepare}" "${fenced[@]}"
+  run jq -sr '"\(.[0] | [.event, .user, (.recovery | test("^acme-host-1-.*-1$"))])", "\(.[-1] | [.event, .status, .changes])",
+    (.[] | select(.event | IN("fenced", "loss")).event)' < <(sed -n 's/^[^{]*  prepare@host-1:  //p' "${log}")
+  assert_line --index 0 '["start","root",true]'
+  assert_line --index 1 "[\"end\",\"0\",\"$(grep -c '  run: ' "${log}")\"]"
+  assert_line fenced
+  assert_line loss
 }
 
 @test "a failure in a preflight check is reported once, with what it could not read" {
   build_world "${three}"
-  fault 'df -k *' fail '1 df: Input/output error'
-  refused 1 'could not read available for require_free_space' "${prepare}"
+  fault 'stat -f -c *' fail '1 stat: Input/output error'
+  refused 1 'could not read an answer for get_free_space' "${prepare}"
   assert_equal "$(grep -c ERROR <<<"${output}")" 1
 }
 
@@ -48,7 +63,7 @@ load case
   build_world "${three}"
   run_script "${restore}" --help
   assert_ended 0
-  assert_line --partial '02-restore-on-host-1.sh: '
+  assert_line --partial 'host-1/2-restore.sh: '
   assert_line --partial 'Exit status: '
   refute_line --partial 'shellcheck'
   assert_not_ran '(docker|curl|etcd)'

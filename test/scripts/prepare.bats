@@ -12,20 +12,18 @@ load case
   assert_equal "$(in_world scale_of host-1) $(in_world scale_of host-2) $(in_world scale_of host-3)" '0 0 0'
 }
 
-@test "phase 1 reports uncommitted log entries, and a backup that is newer than the data" {
+@test "phase 1 reports uncommitted log entries" {
   build_world "${three}"
   set_state uncommitted 3
-  in_world saved_snapshot "$(here plan-recovery/snapshots/newer.db)" 5000
   applied "${prepare}" "${fenced[@]}"
   assert_line --regexp 'At risk: .*revision 4321 .*log entries here: 3'
-  assert_line --regexp 'WARNING: .*newer.db has a higher revision \(5000\)'
 }
 
 # salvage_fails STATUS MESSAGE: phase 1 gives up before it changes Docker, and leaves no copy behind.
 salvage_fails() {
   fails "$1" "$2" "${prepare}" "${fenced[@]}"
   assert_not_ran 'M host-1 docker'
-  assert [ ! -e "$(here plan-recovery/seal)" ]
+  refute compgen -G "$(here plan-recovery)/*/prepare.host-1.done"
   assert [ ! -e "$(run_dir host-1)/copy" ]
   clear_faults
 }
@@ -67,9 +65,11 @@ salvage_fails() {
   salvage_fails 75 'etcd/ kept changing'
 }
 
-@test "a write between the copy and the stop is included in the snapshot" {
+@test "a write between the copy and the stop stops phase 1, and the next run includes it" {
   build_world "${three}"
   fault 'docker swarm init*' run 'give_etcd host-1 old 4400' 1
+  fails 75 'etcd/ has advanced to revision 4400' "${prepare}" "${fenced[@]}"
+  refused 78 'phase 1 has not finished' "${restore}"
   applied "${prepare}" "${fenced[@]}"
   assert_equal "$(get_revision "$(run_dir host-1)/snapshot.db")" 4400
   applied "${restore}"
@@ -103,7 +103,7 @@ salvage_fails() {
   world_before "${start}"
   set_state host/host-1/swarm leaderless
   refused 75 'the Swarm has no leader' "${start}"
-  assert_fix 'run 01-prepare-on-host-1.sh again'
+  assert_fix 'run host-1/1-prepare.sh again'
   applied "${prepare}" "${fenced[@]}"
   applied "${start}"
 }

@@ -8,7 +8,9 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 cache="${PWD}/.cache/jq-1.7"
 
-if (($# == 0)); then
+if [[ -n "${USERLAND:-}" ]]; then
+  exit 0 # test/hosts/userland.sh has chosen the programs
+elif (($# == 0)); then
   version=$(jq --version)
   path=$(type -P jq)
   # The fake machines have a /usr/local of their own, where a jq that was installed there would miss its libraries.

@@ -6,8 +6,7 @@ load case
 # open_recipe NAME [BUNDLE] builds the world of a bundle that was compiled before the incident.
 open_recipe() {
   recipe="${BATS_TEST_DIRNAME}/../../templates/manual/$1.md"
-  build_world "${2:-before-the-incident}/host-1"
-  bundle="${2:-before-the-incident}"
+  build_world "${2:-before-the-incident}"
 }
 
 # get_block STEP LANGUAGE prints that code block of a step.
@@ -81,7 +80,7 @@ get_token() {
 
 # lose_quorum_after_backup leaves host-1's backup in its /root.
 lose_quorum_after_backup() {
-  applied "${bundle}/host-1/before/snapshot-on-host-1.sh"
+  applied "${bundle}/before/backup.sh@host-1"
   cp -- "$(here plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
   lose_hosts host-2 host-3
 }

@@ -4,7 +4,7 @@ bats_require_minimum_version 1.5.0
 bats_load_library bats-support
 bats_load_library bats-assert
 
-# assert_decisions BUNDLE reads rows of HOST | LAST SCRIPT DEALT WITH | OBSERVATIONS | ACTION SCRIPT LEFT.
+# assert_decisions BUNDLE reads rows of HOST | LAST JOB[:TARGET] DEALT WITH | OBSERVATIONS | ACTION SCRIPT [TARGET] LEFT.
 # Unless a row says otherwise, the cluster answers and has every host, all servers vote, and this machine has its credentials.
 assert_decisions() {
   local program
@@ -26,43 +26,43 @@ check_rows() {
 
 # shellcheck disable=SC2034,SC2123  # the variables are those of recover.sh
 print_decision() {
-  local last="$2" observations="$3" script
+  local last="$2" observations="$3" script role host target
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" RETIRED_HOSTS='' UNRESTORED=''
   HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no' WAITING_CLIENTS=''
   CLEARED_CLIENTS='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
-  CREDENTIAL_DAMAGE='' IS_RECORD_UNREAD='no' IS_JOIN_UNFINISHED='no'
-  if [[ -n "${last}" ]]; then
-    until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
-    POSITION=$((POSITION + 1))
-  fi
+  CREDENTIAL_DAMAGE='' IS_RECORD_UNREAD='no' IS_JOIN_UNFINISHED='no' HELD_SCOPES='' SERVERS_TO_SET_UP=''
+  choose_scripts
+  while [[ -n "${last}" && "${last}" != "${role:-}" && "${last}" != "${role:-}:${target:-}" ]]; do
+    read -r _ role _ target _ <<<"${SCRIPTS[POSITION++]}"
+  done
   eval "${observations}"
   update_lost_host_decisions
   decide
-  script="${ROW%% *}"
-  script="${script##*/}"
-  echo "${ACTION}${script:+ ${script%.sh}}${LEFT[*]:+: ${LEFT[*]}}"
+  read -r script _ host target _ <<<"${ROW}"
+  if [[ "${target}" == "${host}" ]]; then target=''; fi
+  echo "${ACTION}${script:+ ${script%.sh}}${target:+ ${target}}${LEFT[*]:+: ${LEFT[*]}}"
 }
 
 # bats test_tags=quick
 @test "decisions in the usual recovery" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-1 |          | REGISTERED_HOSTS=                       | run 01-prepare-on-host-1
-host-1 | prepare  | REGISTERED_HOSTS= LAST_APPLIED=x        | run 02-restore-on-host-1
-host-1 |          | FINISHED_PHASES=prepare,restore,rewrite | skip 01-prepare-on-host-1
-host-1 | rewrite  | FINISHED_PHASES=prepare,restore,rewrite | run 04-start-on-host-1
-host-1 | start    | JOINED_HOSTS=host-1 LAST_APPLIED=x      | hand-over 05-reattach-on-host-2
-host-1 | start    | JOINED_HOSTS=host-1                     | hand-over 05-reattach-on-host-2
-host-1 | start    | JOINED_HOSTS=host-1,host-2              | hand-over 06-reattach-on-host-3
-host-2 |          | REGISTERED_HOSTS= IS_API_DOWN=yes       | hand-over 01-prepare-on-host-1
-host-2 |          | REGISTERED_HOSTS=                       | run 05-reattach-on-host-2
-host-2 |          | JOINED_HOSTS=host-1 IS_ANNOUNCED=no     | hand-over 01-prepare-on-host-1
-host-2 | reattach | JOINED_HOSTS=host-1,host-2              | hand-over 06-reattach-on-host-3
-host-3 |          | JOINED_HOSTS=host-1                     | run 06-reattach-on-host-3
-host-3 | 06       | LAST_APPLIED=x                          | hand-over 07-verify-on-host-1
-host-3 | 06       | INCIDENT="verified ${HOSTS[*]}"         | finished
-host-3 | 06       | INCIDENT="verified ${HOSTS[*]} repair:app" | hand-over 07-verify-on-host-1
-host-3 | 06       | INCIDENT='verified host-1'              | hand-over 07-verify-on-host-1
-host-1 | start    |                                         | run 07-verify-on-host-1
+host-1 |          | REGISTERED_HOSTS=                       | run host-1/1-prepare
+host-1 | prepare  | REGISTERED_HOSTS= LAST_APPLIED=x        | run host-1/2-restore
+host-1 |          | FINISHED_PHASES=prepare,restore,rewrite | skip host-1/1-prepare
+host-1 | rewrite  | FINISHED_PHASES=prepare,restore,rewrite | run host-1/4-start
+host-1 | start    | JOINED_HOSTS=host-1 LAST_APPLIED=x      | hand-over host-2/6-reattach
+host-1 | start    | JOINED_HOSTS=host-1                     | hand-over host-2/6-reattach
+host-1 | start    | JOINED_HOSTS=host-1,host-2              | hand-over host-3/6-reattach
+host-2 |          | REGISTERED_HOSTS= IS_API_DOWN=yes       | hand-over host-1/1-prepare
+host-2 |          | REGISTERED_HOSTS=                       | run host-2/6-reattach
+host-2 |          | JOINED_HOSTS=host-1 IS_ANNOUNCED=no     | hand-over host-1/1-prepare
+host-2 | reattach:host-2 | JOINED_HOSTS=host-1,host-2              | hand-over host-3/6-reattach
+host-3 |          | JOINED_HOSTS=host-1                     | run host-3/6-reattach
+host-3 | reattach:host-3 | LAST_APPLIED=x                          | hand-over host-1/8-verify
+host-3 | reattach:host-3 | INCIDENT="verified ${HOSTS[*]}"         | finished
+host-3 | reattach:host-3 | INCIDENT="verified ${HOSTS[*]} repair:app" | hand-over host-1/8-verify
+host-3 | reattach:host-3 | INCIDENT='verified host-1'              | hand-over host-1/8-verify
+host-1 | start    |                                         | run host-1/8-verify
 host-1 | verify   |                                         | finished
 host-1 | verify   | REGISTERED_HOSTS=                       | inconclusive
 host-1 | verify   | UNRESTORED='?'                          | inconclusive
@@ -73,23 +73,23 @@ ROWS
 @test "decisions about lost hosts" {
   assert_decisions three-servers-two-lost <<'ROWS'
 host-1 |         | ABSENT_VOTERS=host-3                                   | wait
-host-3 |         | HAS_CREDENTIALS=no                                     | hand-over 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--replace]=host-3                                 | run 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1             | hand-over 05-reattach-on-host-2
-host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | run 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--yes]=yes LOST_HOST_ACTION_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) LOST_HOST_ACTION_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over 01-remove-host-2-on-host-1
-host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2 [--also]=host-3) DOWN_HOSTS=host-3 | run 01-remove-host-2-on-host-1
+host-3 |         | HAS_CREDENTIALS=no                                     | hand-over host-1/5-remove host-3
+host-1 | start   | OPTIONS[--replace]=host-3                                 | run host-1/5-remove host-3
+host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1             | hand-over host-2/6-reattach
+host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | run host-1/5-remove host-3
+host-1 | start   | OPTIONS[--yes]=yes LOST_HOST_ACTION_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over host-1/5-remove host-3
+host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) LOST_HOST_ACTION_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over host-1/5-remove host-2
+host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2 [--also]=host-3) DOWN_HOSTS=host-3 | run host-1/5-remove host-2
 host-1 | start   | JOINED_HOSTS=host-1 IS_RECORD_UNREAD=yes                  | unread
-host-1 | start   | JOINED_HOSTS=host-1,host-2 OLD_CLUSTER_HOSTS=host-3       | hand-over 06-reattach-on-host-3
-host-2 |         | CREDENTIAL_DAMAGE=x REGISTERED_HOSTS=                     | hand-over 01-remove-host-2-on-host-1
-host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run 02-remove-host-3-on-host-1
-host-1 | 02-remo | OPTIONS[--reattach]=host-3 JOINED_HOSTS=host-1,host-2  | hand-over 06-reattach-on-host-3
-host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run 04-join-on-host-3
-host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=yes INCIDENT=verified,host-1 | hand-over 03-join-on-host-2: host-2 has not been replaced
-host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3                         | hand-over 07-verify-on-host-1: host-2 has not been replaced
-host-3 | 04-join | LACKS_INSTANCES=yes                                    | hand-over re-add-host-1-on-host-1
-host-1 | verify  | REGISTERED_HOSTS=host-1,host-2                         | hand-over 04-join-on-host-3: host-3 has not been replaced
+host-1 | start   | JOINED_HOSTS=host-1,host-2 OLD_CLUSTER_HOSTS=host-3       | hand-over host-3/6-reattach
+host-2 |         | CREDENTIAL_DAMAGE=x REGISTERED_HOSTS=                     | hand-over host-1/5-remove host-2
+host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run host-1/5-remove host-3
+host-1 | remove:host-3 | OPTIONS[--reattach]=host-3 JOINED_HOSTS=host-1,host-2  | hand-over host-3/6-reattach
+host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run host-3/6-join
+host-3 | join:host-3 | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=yes INCIDENT=verified,host-1 | hand-over host-2/6-join: host-2 has not been replaced
+host-3 | join:host-3 | REGISTERED_HOSTS=host-1,host-3                         | hand-over host-1/8-verify: host-2 has not been replaced
+host-3 | join:host-3 | LACKS_INSTANCES=yes                                    | hand-over databases/re-add
+host-1 | verify  | REGISTERED_HOSTS=host-1,host-2                         | hand-over host-3/6-join: host-3 has not been replaced
 host-1 | verify  | REGISTERED_HOSTS=host-1,host-2 RETIRED_HOSTS=host-3    | finished
 ROWS
 }
@@ -97,18 +97,18 @@ ROWS
 # bats test_tags=quick
 @test "decisions after a promotion" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-1 | start | OPTIONS[--promote]=app REQUESTS=x JOINED_HOSTS=host-1 DOWN_HOSTS=host-2,host-3 | hand-over 05-reattach-on-host-2
-host-1 | start | OPTIONS[--promote]=app REQUESTS=x JOINED_HOSTS=host-1 DOWN_HOSTS=host-3        | hand-over 06-reattach-on-host-3
-host-1 | start | OPTIONS[--promote]=app REQUESTS=x                                              | run 07-verify-on-host-1
-host-1 | start | DOWN_HOSTS=host-3                                                              | run 07-verify-on-host-1
+host-1 | start | OPTIONS[--promote]=app REQUESTS=x JOINED_HOSTS=host-1 DOWN_HOSTS=host-2,host-3 | hand-over host-2/6-reattach
+host-1 | start | OPTIONS[--promote]=app REQUESTS=x JOINED_HOSTS=host-1 DOWN_HOSTS=host-3        | hand-over host-3/6-reattach
+host-1 | start | OPTIONS[--promote]=app REQUESTS=x                                              | run host-1/8-verify
+host-1 | start | DOWN_HOSTS=host-3                                                              | run host-1/8-verify
 ROWS
 }
 
 # bats test_tags=quick
 @test "decisions about databases" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-1 | start  | LACKS_INSTANCES=maybe   | run re-add-host-1-on-host-1
-host-1 | re-add | POSTPONED=x             | run 07-verify-on-host-1
+host-1 | start  | LACKS_INSTANCES=maybe   | run databases/re-add
+host-1 | re-add | POSTPONED=x             | run host-1/8-verify
 host-1 | verify | POSTPONED=x             | postponed
 host-1 | verify | OPTIONS[--database]=app | other-databases
 host-1 | verify | UNRESTORED=app          | unrestored: database app has not been restored
@@ -118,14 +118,14 @@ ROWS
 # bats test_tags=quick
 @test "decisions about planned joins and client hosts" {
   assert_decisions guide-rejoin <<'ROWS'
-host-1 | 04-start | LAST_APPLIED=x                                                     | run 05-remove-host-2-on-host-1
-host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2                          | hand-over 08-join-on-host-3
-host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2,host-3                   | run 09-start-clients-on-host-1
-host-1 | 06-remov | JOINED_HOSTS=host-1 REGISTERED_HOSTS=host-1,host-4 RETIRED_HOSTS=host-2 | hand-over 08-join-on-host-3: host-3 has not been replaced
-host-4 |          |                                                                    | run enter-swarm-on-host-4
-host-4 |          | HAS_CREDENTIALS=no                                                 | hand-over 01-remove-host-4-on-host-1
-host-4 |          | HAS_CREDENTIALS=no REGISTERED_HOSTS=host-1,host-2,host-3           | run 02-clear-on-host-4
-host-1 | 06-remov | OPTIONS[--join]=host-4                                             | run 03-join-client-host-4-on-host-1
+host-1 | start    | LAST_APPLIED=x                                                     | run host-1/5-remove host-2
+host-1 | remove:host-3 | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2                          | hand-over host-3/6-join
+host-1 | remove:host-3 | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2,host-3                   | run host-1/7-start-clients
+host-1 | remove:host-3 | JOINED_HOSTS=host-1 REGISTERED_HOSTS=host-1,host-4 RETIRED_HOSTS=host-2 | hand-over host-3/6-join: host-3 has not been replaced
+host-4 |          |                                                                    | run host-4/7-enter-swarm
+host-4 |          | HAS_CREDENTIALS=no                                                 | hand-over host-1/5-remove host-4
+host-4 |          | HAS_CREDENTIALS=no REGISTERED_HOSTS=host-1,host-2,host-3           | run host-4/7-clear
+host-1 | remove:host-3 | OPTIONS[--join]=host-4                                             | run host-1/7-join-client host-4
 ROWS
 }
 
@@ -133,29 +133,29 @@ ROWS
 @test "every replaced client host joins before a database is updated" {
   local joined='OPTIONS[--join]=eu-worker-1 LACKS_INSTANCES=maybe REGISTERED_HOSTS=eu-1,eu-2,eu-3,eu-4,eu-worker-1'
   assert_decisions five-servers-and-clients <<ROWS
-eu-1 | start-clients | ${joined} LAST_APPLIED=x                           | hand-over 09-clear-on-eu-worker-2: eu-worker-2 has not been replaced
-eu-1 | start-clients | ${joined} LAST_APPLIED=x CLEARED_CLIENTS=eu-worker-2 | hand-over 10-join-client-eu-worker-2-on-eu-1: eu-worker-2 has not been replaced
-eu-1 | start-clients | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run re-add-eu-1-on-eu-1
-eu-1 | start-clients | ${joined},eu-worker-2 LAST_APPLIED=x               | run re-add-eu-1-on-eu-1
-eu-1 | start-clients | ${joined}                                          | run re-add-eu-1-on-eu-1
+eu-1 | clients       | ${joined} LAST_APPLIED=x                           | hand-over eu-worker-2/7-clear: eu-worker-2 has not been replaced
+eu-1 | clients       | ${joined} LAST_APPLIED=x CLEARED_CLIENTS=eu-worker-2 | hand-over eu-1/7-join-client eu-worker-2: eu-worker-2 has not been replaced
+eu-1 | clients       | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run databases/re-add
+eu-1 | clients       | ${joined},eu-worker-2 LAST_APPLIED=x               | run databases/re-add
+eu-1 | clients       | ${joined}                                          | run databases/re-add
 ROWS
 }
 
 # bats test_tags=quick
 @test "servers return in any order" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-3 | 06 | JOINED_HOSTS=host-1,host-3                        | hand-over 05-reattach-on-host-2
-host-3 | 06 | JOINED_HOSTS=host-1,host-3 OPTIONS[--also]=host-2 | hand-over 01-remove-host-2-on-host-1
-host-2 | 05 |                                                   | hand-over 07-verify-on-host-1
+host-3 | reattach:host-3 | JOINED_HOSTS=host-1,host-3                        | hand-over host-2/6-reattach
+host-3 | reattach:host-3 | JOINED_HOSTS=host-1,host-3 OPTIONS[--also]=host-2 | hand-over host-1/5-remove host-2
+host-2 | reattach:host-2 |                                                   | hand-over host-1/8-verify
 ROWS
 }
 
 # bats test_tags=quick
 @test "a client host with a quarantined instance is visited once" {
   assert_decisions guide-rejoin <<'ROWS'
-host-1 | start-clients | WAITING_CLIENTS=host-4 LAST_APPLIED=x                   | hand-over promote-on-host-4
-host-1 | start-clients | WAITING_CLIENTS=host-4 LAST_APPLIED=x DOWN_HOSTS=host-4 | run 10-verify-on-host-1
-host-1 | start-clients | WAITING_CLIENTS=host-4                                  | run 10-verify-on-host-1
-host-4 | enter-swarm   | WAITING_CLIENTS=host-4                                  | hand-over 09-start-clients-on-host-1
+host-1 | clients       | WAITING_CLIENTS=host-4 LAST_APPLIED=x                   | hand-over databases/promote
+host-1 | clients       | WAITING_CLIENTS=host-4 LAST_APPLIED=x DOWN_HOSTS=host-4 | run host-1/8-verify
+host-1 | clients       | WAITING_CLIENTS=host-4                                  | run host-1/8-verify
+host-4 | client-swarm  | WAITING_CLIENTS=host-4                                  | hand-over host-1/7-start-clients
 ROWS
 }

@@ -15,13 +15,16 @@ stub_bundle() {
 stub_scripts() {
   local script
   copy="${WORLD}/tmp/a bundle"
-  mkdir -p "${copy}/if-needed"
+  mkdir -p "${copy}"
   cp -- "${GENERATED}/$1/recover.sh" "${copy}/"
   cat >"${WORLD}/tmp/stub" <<'STUB'
-name="${0##*/}"
-echo "${name}" "$@" >>calls
+echo "$0" "$@" >>calls
+name="$0"
+if [[ "$*" =~ --target\ ([^ ]+) ]]; then name+=":${BASH_REMATCH[1]}"; fi
+name="${name/\//.}"
 if [[ -e "done.${name}" ]]; then exit 0; fi
 if [[ -e "refuse.${name}" ]]; then echo 'ERROR: run another script first' && exit 78; fi
+if [[ "$*" == *--save-plan* ]]; then echo '{"effects": [], "irreversible": []}' >/dev/fd/7; fi
 if [[ "$*" != *--apply* ]]; then exit 3; fi
 if [[ -e "interrupt.${name}" ]]; then kill -TERM "${PPID}" && exit 0; fi
 if [[ -e "terminate.${name}" ]]; then exit 143; fi
@@ -30,7 +33,7 @@ if [[ -e "ask.${name}" ]]; then read -rp 'Type host-2: ' typed && echo "typed ${
 mkdir -p /data/pgedge/control-plane/plan-recovery
 echo "${name}" >>/data/pgedge/control-plane/plan-recovery/log
 STUB
-  for script in "${GENERATED}/$1"/{,if-needed/}[0-9]*.sh; do ln "${WORLD}/tmp/stub" "${copy}/${script#"${GENERATED}/$1/"}"; done
+  for script in "${GENERATED}/$1"/*/[0-9]*.sh; do install -D "${WORLD}/tmp/stub" "${copy}/${script#"${GENERATED}/$1/"}"; done
 }
 
 # run_recover HOST [OPTION...]
@@ -51,15 +54,9 @@ type_in_terminal() {
   assert_line --partial 'Only if the disk of host-2 is lost for good, run on host-1: bash recover.sh --replace host-2'
   run_recover host-1 --yes --replace host-2,host-3 --cancel-task app --connect-as admin
   run cat "${copy}/calls"
-  assert_line --regexp '^01-prepare-on-host-1.sh --apply --verbose --fenced host-2,host-3 --from /+root/a backup$'
-  assert_line '02-restore-on-host-1.sh --apply --verbose'
-  assert_line '01-remove-host-2-on-host-1.sh --apply --also host-2,host-3 --cancel-task app --connect-as admin'
-}
-
-@test "recover.sh takes the former names of its options" {
-  run_recover host-1 --yes --gone host-2 --replace host-3 --release app
-  run cat "${copy}/calls"
-  assert_line '01-remove-host-2-on-host-1.sh --apply --also host-2,host-3 --cancel-task app'
+  assert_line --regexp '^host-1/1-prepare.sh --apply --verbose --fenced host-2,host-3 --from /+root/a backup$'
+  assert_line 'host-1/2-restore.sh --apply --verbose'
+  assert_line 'host-1/5-remove.sh --apply --target host-2 --also host-2,host-3 --cancel-task app --connect-as admin'
 }
 
 @test "recover.sh does not wait for an earlier host, and stops when a script refuses" {
@@ -69,50 +66,50 @@ type_in_terminal() {
   switch_on host-3
   run_recover host-3 --yes
   assert_ended 0
-  assert_equal "$(<"${copy}/calls")" '06-reattach-on-host-3.sh --apply'
-  assert_line --partial 'Next: 05-reattach-on-host-2.sh.'
-  touch "${copy}/refuse.05-reattach-on-host-2.sh"
+  assert_equal "$(<"${copy}/calls")" 'host-3/6-reattach.sh --apply --recovery-host host-1'
+  assert_line --partial 'Next: host-2/6-reattach.sh.'
+  touch "${copy}/refuse.host-2.6-reattach.sh"
   run_recover host-2 --yes
   assert_refuses 78 'ERROR: run another script first'
-  assert_line --partial '05-reattach-on-host-2.sh stopped.'
+  assert_line --partial 'host-2/6-reattach.sh stopped.'
 }
 
 @test "recover.sh ends with one next step, whether it or its script is interrupted" {
   local signalled
   for signalled in interrupt terminate; do
-    touch "${copy}/${signalled}.02-restore-on-host-1.sh"
+    touch "${copy}/${signalled}.host-1.2-restore.sh"
     run_recover host-1 --yes
     assert_ended 143
     assert_line --index -1 --partial 'Interrupted. To continue, run the same command again.'
     refute_line --partial 'Follow its advice'
-    rm "${copy}/${signalled}.02-restore-on-host-1.sh"
+    rm "${copy}/${signalled}.host-1.2-restore.sh"
   done
-  run grep -c '^03-' "${copy}/calls"
+  run grep -c '3-rewrite' "${copy}/calls"
   assert_output 0
 }
 
 @test "recover.sh --status and --json only dry-run, even with --yes" {
   run_recover host-1 --status --yes --incident 2
-  assert_refuses 3 'Next: 01-prepare-on-host-1.sh, here on host-1'
-  assert_equal "$(<"${copy}/calls")" '01-prepare-on-host-1.sh --incident 2'
-  touch "${copy}/done.01-prepare-on-host-1.sh"
+  assert_refuses 3 'Next: host-1/1-prepare.sh, here on host-1'
+  assert_equal "$(<"${copy}/calls")" 'host-1/1-prepare.sh --incident 2'
+  touch "${copy}/done.host-1.1-prepare.sh"
   run --separate-stderr on_machine host-1 "${copy}/recover.sh" --json
   run jq -r '[.format, .plan, .host, .state, .next.script, .next.host, .next.address, .done[]] | join(" ")' <<<"${output}"
-  assert_output 'recover/1 acme-host-1 host-1 here 02-restore-on-host-1.sh host-1 192.168.104.1 01-prepare-on-host-1.sh'
+  assert_output 'recover/1 acme-host-1 host-1 here host-1/2-restore.sh host-1 192.168.104.1 host-1/1-prepare.sh'
 }
 
 @test "recover.sh asks once for phases 1 to 4, and a script can ask too" {
   run_recover host-1
-  assert_refuses 64 'cannot ask whether to apply 01-prepare-on-host-1.sh'
+  assert_refuses 64 'cannot ask whether to apply host-1/1-prepare.sh'
   type_in_terminal return return no
-  assert_refuses 3 '01-prepare-on-host-1.sh was not applied'
+  assert_refuses 3 'host-1/1-prepare.sh was not applied'
   refute grep -q -e --apply "${copy}/calls"
-  touch "${copy}/ask.01-prepare-on-host-1.sh"
+  touch "${copy}/ask.host-1.1-prepare.sh"
   type_in_terminal return return yes host-2
   assert_ended 0
   assert_output --partial 'Restore quorum on host-1? Type yes:'
   assert_output --partial 'typed host-2'
-  assert [ -e "${copy}/done.04-start-on-host-1.sh" ]
+  assert [ -e "${copy}/done.host-1.4-start.sh" ]
 }
 
 @test "recover.sh finds its host by machine ID, by any address, or by --host" {
@@ -159,16 +156,16 @@ type_in_terminal() {
   sed 's/$/\r/' "${copy}/recover.sh" >"${WORLD}/tmp/crlf"
   run on_machine host-1 "${WORLD}/tmp/crlf" --yes
   assert_ended 64
-  (cd "${copy}" && sha256sum -- *.sh >SHA256SUMS)
-  rm -- "${copy}/06-reattach-on-host-3.sh" # another host's
+  (cd "${copy}" && sha256sum -- *.sh */*.sh >SHA256SUMS)
+  rm -- "${copy}/host-3/6-reattach.sh" # another host's
   run_recover host-1 --status
   assert_ended 3
-  sed -i 1G "${copy}/04-start-on-host-1.sh"
+  sed -i 1G "${copy}/host-1/4-start.sh"
   run_recover host-1 --status
-  assert_refuses 78 '04-start-on-host-1.sh: FAILED'
-  rm -- "${copy}"/{SHA256SUMS,01-prepare-on-host-1.sh}
+  assert_refuses 78 'host-1/4-start.sh: FAILED'
+  rm -- "${copy}"/{SHA256SUMS,host-1/1-prepare.sh}
   run_recover host-1 --status
-  assert_refuses 78 '01-prepare-on-host-1.sh is missing'
+  assert_refuses 78 'host-1/1-prepare.sh is missing'
   uninstall jq
   run_recover host-1 --status
   assert_refuses 69 'jq is not installed'

@@ -2,17 +2,17 @@
 # recover.sh with the real scripts. recover-prompts.bats covers its questions and options.
 load case
 
-# bats test_tags=exhaustive
+# bats test_tags=exhaustive, hosts
 @test "recover.sh recovers three servers with four commands, and a fifth changes nothing" {
   build_world "${three}"
   record_changes
-  recovered host-1 'Next: 05-reattach-on-host-2.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh' "${fenced[@]}"
-  assert [ "$(grep -vc 'Waiting for' <<<"${output}")" -le 35 ]
+  recovered host-1 'Next: host-2/6-reattach.sh. Log in to host-2 (192.168.104.2) and run: bash recover.sh' "${fenced[@]}"
+  assert [ "$(grep -vc 'Waiting for' <<<"${output}")" -le 36 ]
   refute_output --partial 'Done. Next'
   assert_line --partial 'Done: restored quorum'
   assert_line --partial 'Databases: not verified'
   recovered host-2 'Log in to host-3 (192.168.104.3)'
-  recovered host-3 'Next: 07-verify-on-host-1.sh. Log in to host-1'
+  recovered host-3 'Next: host-1/8-verify.sh. Log in to host-1'
   recovered host-1 'The recovery is finished'
   assert_line --partial 'Cluster: the API is up; 3 of 3 servers are voting members'
   assert_line --regexp 'Databases: (none|.* ok)$'
@@ -26,30 +26,30 @@ load case
 @test "recover.sh does not wait for an API without quorum before phase 1" {
   build_world "${three}"
   recover host-1 --status "${fenced[@]}"
-  assert_output --partial 'Next: 01-prepare-on-host-1.sh'
+  assert_output --partial 'Next: host-1/1-prepare.sh'
   assert_not_ran 'curl .* 15 .*/v1/hosts'
 }
 
 @test "recover.sh continues after it was killed" {
   world_before "${restore}"
   killed_at 'mv -T -- etcd *' "${restore}"
-  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
 }
 
 @test "recover.sh finishes an interrupted phase 4 instead of starting a second recovery" {
   world_before "${start}"
   killed_at 'docker service update*' "${start}"
   set_control_plane host-2 stuck
-  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
   assert [ ! -e "$(run_dir host-1 2)" ]
 }
 
 # bats test_tags=exhaustive
 @test "the recovery is not finished while a planned join is outstanding" {
-  world_before guide-rejoin/07-join-on-host-2.sh
+  world_before guide-rejoin/host-2/6-join.sh
   switch_on host-4
-  recovered host-1 'Next: 07-join-on-host-2.sh'
-  recovered host-1 'Next: 08-join-on-host-3.sh' --retire host-2
+  recovered host-1 'Next: host-2/6-join.sh'
+  recovered host-1 'Next: host-3/6-join.sh' --retire host-2
   assert_output --partial 'bash recover.sh --retire host-3'
   recovered host-1 'The recovery is finished' --retire host-3
 }
@@ -59,7 +59,7 @@ load case
   fingerprint >"${WORLD}/tmp/before"
   recover host-1 --json "${fenced[@]}"
   assert_ended 3
-  assert_output --partial '"script": "01-prepare-on-host-1.sh"'
+  assert_output --partial '"script": "host-1/1-prepare.sh"'
   assert_unchanged "${WORLD}/tmp/before"
 }
 
@@ -114,17 +114,16 @@ load case
 
 # bats test_tags=exhaustive
 @test "--replace replaces a host of a cluster that has kept its quorum, and a later loss can still be recovered" {
-  WORLD_INTACT=yes build_world before-the-incident/host-1
-  bundle='before-the-incident'
+  WORLD_INTACT=yes build_world before-the-incident
   recover host-1 --yes --replace host-3
   assert_refuses 78 'host-3 is running'
   replace_machine host-3
   recovered host-3 'run: bash recover.sh --replace host-3'
   recovered host-1 'Log in to host-3' --replace host-3
-  refute_output --partial '01-prepare'
+  refute_output --partial '1-prepare'
   recovered host-3 'Log in to host-1' --recovery-host host-1 --swarm-token-file /root/manager-token
   recovered host-1 'The recovery is finished' --writes-paused
-  refused 78 'quorum is not lost' before-the-incident/host-1/01-prepare-on-host-1.sh
+  refused 78 'quorum is not lost' before-the-incident/host-1/1-prepare.sh
   lose_hosts host-2 host-3
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   assert [ -e "$(run_dir host-1 2)/started" ]
@@ -132,8 +131,7 @@ load case
 
 # bats test_tags=exhaustive
 @test "--reattach gives a server new etcd data, and keeps its database node" {
-  WORLD_INTACT=yes build_world before-the-incident/host-1
-  bundle='before-the-incident'
+  WORLD_INTACT=yes build_world before-the-incident
   stop_container host-3
   type_on host-1 "${bundle}/recover.sh --reattach host-3" no
   assert_line --regexp 'Cannot be undone: .* Its database nodes are kept'
@@ -163,7 +161,7 @@ load case
 
 # bats test_tags=exhaustive
 @test "recover.sh leads a new client machine through remove, clear and join" {
-  world_after guide-rejoin/08-join-on-host-3.sh
+  world_after guide-rejoin/host-3/6-join.sh
   replace_machine host-4
   recovered host-4 'run: bash recover.sh --replace host-4'
   recover host-1 --yes --replace host-4 --writes-paused
@@ -174,22 +172,20 @@ load case
 }
 
 # bats test_tags=exhaustive
-@test "the top-level recover.sh starts on the survivor, and follows that recovery on the other hosts" {
-  build_world before-the-incident/host-2
-  bundle='before-the-incident'
+@test "recover.sh starts on the survivor, and follows that recovery on the other hosts" {
+  build_world before-the-incident host-2
   recovered host-2 'Log in to host-1' --fenced host-1,host-3
   recovered host-1 'Log in to host-3'
   assert_output --partial 'Using the scripts in host-2/'
   recovered host-3 'Log in to host-2'
   recovered host-2 'The recovery is finished'
   assert_voters host-1 host-2 host-3
-  already_done before-the-incident/host-2/01-prepare-on-host-2.sh
+  already_done before-the-incident/host-2/1-prepare.sh
 }
 
 # bats test_tags=exhaustive
 @test "a machine that cannot log in is told which server recovered" {
-  build_world before-the-incident/host-2
-  bundle='before-the-incident'
+  build_world before-the-incident host-2
   recovered host-2 'Log in to host-1' --fenced host-1,host-3
   recovered host-1 'Log in to host-3'
   replace_machine host-3
@@ -203,30 +199,29 @@ load case
 
 # bats test_tags=exhaustive
 @test "a late removal does not send the operator back to hosts that have joined" {
-  world_after guide-rejoin/08-join-on-host-3.sh
+  world_after guide-rejoin/host-3/6-join.sh
   replace_machine host-4
   recover host-1 --yes --replace host-4 --writes-paused
   assert_ended 0
   refute_output --partial 'Log in to host-2'
 }
 
-@test "the top-level recover.sh refuses a healthy cluster, an unknown host and a missing directory" {
-  WORLD_INTACT=yes build_world before-the-incident/host-2
-  bundle='before-the-incident'
+@test "recover.sh refuses a healthy cluster, an unknown host and a missing script" {
+  WORLD_INTACT=yes build_world before-the-incident host-2
   recover host-2 --yes
   assert_refuses 78 'quorum is not lost'
   recover host-2 --yes --recovery-host host-9
   assert_refuses 64 'host-9 is not a server'
   cp -- "${GENERATED}/${bundle}/recover.sh" "${WORLD}/tmp/"
-  run on_machine host-2 "${WORLD}/tmp/recover.sh" --yes
-  assert_refuses 78 'host-2/recover.sh is missing'
+  run on_machine host-2 "${WORLD}/tmp/recover.sh" --yes --recovery-host host-2
+  assert_refuses 78 'host-2/1-prepare.sh is missing'
   assert_equal "$(changes)" ''
 }
 
 # bats test_tags=exhaustive
-@test "the top-level recover.sh sends a client host to a server first" {
+@test "recover.sh sends a client host to a server first" {
   compile_variant undecided guide-rejoin 'del(.recovery, .hosts[].state)'
-  build_world undecided/host-1
+  build_world undecided
   bundle='undecided'
   recover host-4 --yes
   assert_refuses 75 'host-4 is a client host'
@@ -234,8 +229,8 @@ load case
 
 # bats test_tags=exhaustive
 @test "a host that is rejoining is led back to its recovery while the recovery host stalls" {
-  world_before before-the-incident/host-1/05-reattach-on-host-2.sh
-  killed_at 'mv * generated.config.json' before-the-incident/host-1/05-reattach-on-host-2.sh
+  world_before before-the-incident/host-2/6-reattach.sh
+  killed_at 'mv * generated.config.json' before-the-incident/host-2/6-reattach.sh
   bundle='before-the-incident'
   set_state host/host-1/mute yes
   recover host-2 --yes
@@ -257,7 +252,7 @@ load case
 # bats test_tags=exhaustive
 @test "a pre-incident bundle that names its recovery host leads there from every host" {
   compile_variant pinned before-the-incident '.recovery.host = "host-2"'
-  build_world pinned/host-2
+  build_world pinned host-2
   bundle='pinned'
   recover host-2 --yes --recovery-host host-1
   assert_refuses 64 'this bundle recovers on host-2'

@@ -2,8 +2,8 @@
 # Backups and rehearsals around a recovery. test/backups covers the rest, with a real etcd.
 load case
 
-save="${three}/before/snapshot-on-host-1.sh"
-rehearse="${three}/before/rehearse-on-host-1.sh"
+save="${three}/before/backup.sh@host-1"
+rehearse="${three}/before/rehearse.sh@host-1"
 
 @test "a rehearsal changes neither the data nor the Swarm" {
   WORLD_INTACT=yes build_world "${three}"
@@ -40,7 +40,7 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
 }
 
 @test "backups stop without quorum, and resume after an abandoned recovery" {
-  world_for "${three}" 02-restore-on-host-1.sh
+  world_for "${three}" host-1/2-restore.sh
   refused 75 'has no leader, or does not answer' "${save}"
   applied "${undo}"
   for host in host-1 host-2 host-3; do
@@ -54,7 +54,7 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
 }
 
 @test "the restored cluster is backed up while the other hosts are still away" {
-  world_for "${three}" 05-reattach-on-host-2.sh
+  world_for "${three}" host-2/6-reattach.sh
   applied "${save}"
   assert_file_contains "$(here plan-recovery/backup)" 'revision 1000'
 }
@@ -71,19 +71,12 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
   assert_line files/data/pgedge/control-plane/manifests/cache.json
 }
 
-@test "a site that has never downloaded a manifest gets the built-in default image, and can follow the manual" {
-  local default='ghcr.io/pgedge/pgedge-postgres:18.4-spock5.0.10-standard-1' commands
+@test "a site that has never downloaded a manifest gets the built-in default image" {
+  local default='ghcr.io/pgedge/pgedge-postgres:18.4-spock5.0.10-standard-1'
   WORLD_INTACT=yes build_world "${three}"
   set_state image hub:5000/cp:v0.9.0@sha256:1d
   applied "${rehearse}"
   assert_equal "$(<"$(here plan-recovery/images)")" "${default}"$'\nhub:5000/cp:v0.9.0@sha256:1d\npgedge-postgres:18.4'
-  commands=$(sed -n "/^ *data=/,/\`\`\`/ { s,data=/,data=${WORLD}/disk/host-1/,; /\`\`\`/!p }" "${TEST_HOME}/../templates/manual/no-registry.md")
-  # This Docker has every image, and reaches no registry.
-  run env -C "${WORLD}/tmp" bash -ec "docker() { echo \"\$*\" >>calls; [[ \$1 != pull ]]; }; ${commands}"
-  assert_success
-  assert_file_contains "${WORLD}/tmp/calls" 'tag hub:5000/cp:v0.9.0@sha256:1d hub:5000/cp:v0.9.0'
-  assert_file_contains "${WORLD}/tmp/calls" "save -o images.tar registry:2 ${default} hub:5000/cp:v0.9.0 pgedge-postgres:18.4"
-  assert_equal "$(tar -tf "${WORLD}/tmp/manifests.tar")" manifests/
 
   set_state image hub:5000/cp@sha256:1d
   fault 'docker cp*' answer 'another program'

@@ -39,8 +39,9 @@ load case
 }
 
 @test "phase 3 lets databases log in again, while no old member can connect" {
-  world_before "${rewrite}"
-  touch -- "$(run_dir host-1)/old-logins"
+  world_before "${restore}"
+  applied "${prepare}" "${fenced[@]}" # the Swarm now has a leader, so containers may have kept running
+  applied "${restore}"
   clear_journal
   applied "${rewrite}"
   assert_output --partial 'to log in again'
@@ -52,7 +53,7 @@ load case
   world_before "${rewrite}"
   add_member "$(basename "${WORLD}"/state/members/c*)" 2
   fails 78 'the voting members are host-1 host-2' "${rewrite}"
-  refused 78 '03-rewrite-on-host-1.sh has not finished' "${start}"
+  refused 78 'host-1/3-rewrite.sh has not finished' "${start}"
 }
 
 @test "phase 3 reports etcd's error if its port is taken" {

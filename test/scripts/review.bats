@@ -3,7 +3,7 @@
 
 setup_file() {
   cd "${BATS_TEST_DIRNAME}/../.."
-  test/tools/tsx compiler/cli.ts compile generated/three-servers-two-lost/inventory.json \
+  test/tools/node compiler/cli.ts compile generated/three-servers-two-lost/inventory.json \
     --out "${BATS_FILE_TMPDIR}/bundle" --no-lint
 }
 
@@ -33,12 +33,12 @@ sum_again() {
 
 @test "a changed file; and a changed function or runtime, even with updated checksums" {
   local script
-  for script in 01-prepare-on-host-1.sh 07-verify-on-host-1.sh; do
+  for script in host-1/1-prepare.sh host-1/8-verify.sh; do
     sed -i 's/^die() {$/&\n  :/; s/^step() {$/&\n  :/' "${bundle}/${script}"
   done
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line 'DIFFERS: SHA256SUMS, 01-prepare-on-host-1.sh: FAILED, 07-verify-on-host-1.sh: FAILED'
+  assert_line 'DIFFERS: SHA256SUMS, host-1/1-prepare.sh: FAILED, host-1/8-verify.sh: FAILED'
   sum_again
   run bash "${bundle}/review.sh"
   assert_failure 1
@@ -48,29 +48,29 @@ sum_again() {
 }
 
 @test "a missing file, a link, and one that is not of the bundle, with any name" {
-  rm -- "${bundle}/04-start-on-host-1.sh"
+  rm -- "${bundle}/host-1/4-start.sh"
   mv -- "${bundle}/RUNBOOK.md" "${BATS_TEST_TMPDIR}/"
   ln -s "${BATS_TEST_TMPDIR}/RUNBOOK.md" "${bundle}/RUNBOOK.md"
-  touch -- "${bundle}/.hidden" "${bundle}/-rf" "${bundle}/"$'\e[31m' "${bundle}/x]y" "${bundle}/undo/extra.sh"
+  touch -- "${bundle}/.hidden" "${bundle}/-rf" "${bundle}/"$'\e[31m' "${bundle}/x]y" "${bundle}/host-1/extra.sh"
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line 'DIFFERS: 04-start-on-host-1.sh, missing or not a regular file'
+  assert_line 'DIFFERS: host-1/4-start.sh, missing or not a regular file'
   assert_line 'DIFFERS: RUNBOOK.md, missing or not a regular file'
-  for name in .hidden -rf "\$'\\E[31m'" 'x\]y' undo/extra.sh; do
+  for name in .hidden -rf "\$'\\E[31m'" 'x\]y' host-1/extra.sh; do
     assert_line "DIFFERS: ${name}, not part of this bundle; remove it"
   done
 }
 
 @test "the archive of one host: scripts of others may be missing, its own may not" {
-  find "${bundle}" -name '*-on-*.sh' ! -name '*-on-host-2.sh' -delete
+  find "${bundle}" -name '[1-8]-*.sh' ! -path '*/host-2/*' -delete
   touch "${bundle}/SHA256SUMS.sig"
   run bash "${bundle}/review.sh"
   assert_success
   assert_line --regexp '^Not included, because they run on host-1: [0-9]+ scripts$'
-  rm -- "${bundle}/05-reattach-on-host-2.sh"
+  rm -- "${bundle}/host-2/6-reattach.sh"
   run bash "${bundle}/review.sh"
   assert_failure 1
-  assert_line 'DIFFERS: 05-reattach-on-host-2.sh, missing or not a regular file'
+  assert_line 'DIFFERS: host-2/6-reattach.sh, missing or not a regular file'
 }
 
 @test "it could not run: 2" {

@@ -17,7 +17,7 @@ fi
 
 # Most examples are committed as excerpts, but the tests need complete bundles.
 export GENERATED="${GENERATED:-${PWD}/.cache/bundles}"
-[[ -n "${SKIP_COMPILE:-}" ]] || test/tools/tsx test/goldens.ts --bundles "${GENERATED}"
+[[ -n "${SKIP_COMPILE:-}" ]] || test/tools/node test/goldens.ts --bundles "${GENERATED}"
 bash test/scripts/quick-jq.sh
 export BATS_LIB_PATH="${PWD}/node_modules"
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then

@@ -25,7 +25,7 @@ use_bundle() {
 @test "a changed bundle installs nothing" {
   use_bundle "${three}"
   cp -r -- "${GENERATED}/${three}" "${WORLD}/disk/host-1/root/bundle"
-  echo reboot >>"${WORLD}/disk/host-1/root/bundle/before/rehearse-on-host-1.sh"
+  echo reboot >>"${WORLD}/disk/host-1/root/bundle/before/rehearse.sh"
   run on_machine host-1 /root/bundle/set-up.sh --apply
   assert_ended 78
   assert_equal "$(changes)" ''
@@ -41,17 +41,17 @@ use_bundle() {
 }
 
 @test "a pre-incident bundle uses the scripts in this server's own directory" {
-  use_bundle before-the-incident/host-1
+  use_bundle before-the-incident
   run on_machine host-2 "${GENERATED}/before-the-incident/set-up.sh"
   assert_ended 3
-  assert_line --partial 'install-timer-on-host-2.sh: dry run'
+  assert_line --partial 'before/install-timer.sh: dry run'
 }
 
 # bats test_tags=exhaustive
 @test "the timers of a bundle with another cluster name are pointed out" {
   local disk="${WORLD}/disk/host-1"
   use_bundle "${three}"
-  install -D "${GENERATED}/${three}/before/snapshot-on-host-1.sh" -t "${disk}/usr/local/lib/plan-old-host-1/before"
+  install -D "${GENERATED}/${three}/before/backup.sh@host-1" -t "${disk}/usr/local/lib/plan-old-host-1/before"
   install -D /dev/null "${disk}/etc/systemd/system/timers.target.wants/plan-old-host-1-snapshot.timer"
   WORLD_SHELL_ENV=(SUDO_USER=admin)
   run on_machine host-1 "${GENERATED}/${three}/set-up.sh" --apply

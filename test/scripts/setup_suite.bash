@@ -21,5 +21,5 @@ setup_suite() {
 
 # Fails if a script has made a change that its header does not list.
 teardown_suite() {
-  cd "${BASH_SOURCE[0]%/test/*}" && test/tools/tsx test/changes/check.ts "${WORLD_SUITE}/changes"
+  cd "${BASH_SOURCE[0]%/test/*}" && test/tools/node test/changes/check.ts "${WORLD_SUITE}/changes"
 }

@@ -2,7 +2,7 @@
 # The day after: deploying a stack file that pins replaced nodes would lose quorum again.
 load case
 
-finish='total-loss/09-verify-on-node-1.sh'
+finish='total-loss/node-1/8-verify.sh'
 stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 
 # bats test_tags=exhaustive
@@ -24,8 +24,8 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 @test "recover.sh names the corrected stack file and its deploy command once, in its summary" {
   world_after "${finish}"
   recovered node-1 'The recovery is finished'
-  assert_line --index -3 --regexp 'Reminder: .*Replace every copy of it with /root/control-plane.yaml.corrected'
-  assert_line --index -2 --regexp 'Reminder: .*Run on node-1: docker stack deploy .*yaml.corrected'
+  assert_line --regexp 'Reminder: .*Replace every copy of it with /root/control-plane.yaml.corrected'
+  assert_line --regexp 'Reminder: .*Run on node-1: docker stack deploy .*yaml.corrected'
   assert_equal "$(grep -c 'yaml.corrected' <<<"${output}")" 2
 }
 

@@ -26,7 +26,7 @@ load case
 @test "phase 4 does not start the promote script if no node is held" {
   world_before "${start}"
   applied "${start}"
-  refute_line --regexp '  promote-on-host-1\.sh$'
+  refute_line --regexp '  databases/promote\.sh$'
 }
 
 # start_fails STATUS MESSAGE: no other host is told that the cluster has been restored.
@@ -51,23 +51,23 @@ start_fails() {
   local host
   for host in host-2 host-3; do set_state "node/$(get_state "host/${host}/node")/role" manager; done
   fails 78 'the Swarm has lost quorum since phase 1: 0 of its 2 other managers are up' "${start}"
-  assert_output --partial 'run 01-prepare-on-host-1.sh again'
+  assert_output --partial 'run host-1/1-prepare.sh again'
   assert_not_ran 'docker service update'
 }
 
 @test "a client host that kept running is restarted once, because it would get no work otherwise" {
-  world_after "${five}/04-start-on-eu-1.sh"
+  world_after "${five}/eu-1/4-start.sh"
   assert_ran 'docker service update .*--force .*pgedge_eu-worker-1'
-  already_done "${five}/04-start-on-eu-1.sh"
+  already_done "${five}/eu-1/4-start.sh"
 }
 
-@test "phase 4 continues after a reboot and an expired preflight record" {
+@test "phase 4 continues after a reboot and an expired plan" {
   world_before "${start}"
   killed_at 'etcdctl *put plan-recovery *' "${start}"
   reboot_host host-1
   pass_time 4000
-  recovered host-1 'Next: 05-reattach-on-host-2.sh'
-  apply_script 05-reattach-on-host-2.sh
+  recovered host-1 'Next: host-2/6-reattach.sh'
+  apply_script host-2/6-reattach.sh
   assert_voters host-1 host-2
 }
 
@@ -75,14 +75,14 @@ start_fails() {
   world_before "${start}"
   killed_at 'docker service *control-plane_host-1*' "${start}"
   reboot_host host-1
-  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
   assert_voters host-1
 }
 
 @test "phase 4, when it is terminated, stops the promote script that it has started" {
   world_before "${start}"
-  mkdir "${WORLD}/tmp/if-needed"
-  cat >"${WORLD}/tmp/if-needed/promote-on-host-1.sh" <<'STUB'
+  mkdir "${WORLD}/tmp/databases"
+  cat >"${WORLD}/tmp/databases/promote.sh" <<'STUB'
 trap 'echo "promote script stopped"; exit 143' TERM
 until compgen -G '/dev/shm/plan.*/child-script.promote' >/dev/null; do :; done
 kill -TERM "${PPID}"

@@ -10,6 +10,7 @@ setup() {
   source "${library}/01-base/data-directory.sh"
   # shellcheck source=templates/functions/05-state/progress.sh
   source "${library}/05-state/progress.sh"
+  HOST='a'
   cd "${BATS_TEST_TMPDIR}" || return
 }
 
@@ -26,18 +27,24 @@ none          snapshot.db source
 begun         id
 begun         before/certificates
 restored      id before/etcd
+restored      id restore.a.done
 restored      id 02-restore-on-a.sh.done
 started       id before/etcd started
+started       start.a.done
 started       04-start-on-a.sh.done
+begun         id clients.a.done client-join.b.done remove.start.done 05-remove-start-on-a.sh.done
 started       started 08-start-clients-on-a.sh.done 03-join-client-b-on-a.sh.done
+finished      verify.a.done
 finished      07-verify-on-a.sh.done
 finished      started closed
 cleared       id cleared before/etcd
-rejoined      05-reattach-on-b.sh.done
-rejoined      cleared 03-join-on-b.sh.done
-rejoined      id 07-restart-on-d.sh.done
+rejoined      client-restart.a.done
+rejoined      05-reattach-on-a.sh.done
+rejoined      cleared 03-join-on-a.sh.done
+rejoined      id 107-restart-on-a.sh.done
 rejoined      cleared returned
 rolling-back  id started undone
+rolled-back   id started undo.a.done
 rolled-back   id started undo-on-a.sh.done
 superseded    id undone superseded
 quorum-intact quorum-intact 07-verify-on-a.sh.done

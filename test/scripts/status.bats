@@ -17,10 +17,10 @@ answer() {
 open_five_servers() {
   compile_variant "$1" before-the-incident "$2"' | .hosts += [range(4; 6)
     | {id: "host-\(.)", addresses: ["192.168.104.\(.)"], mode: "server"}]'
-  WORLD_INTACT=yes build_world "$1/host-1"
+  WORLD_INTACT=yes build_world "$1"
   bundle="$1"
   lose_hosts host-3 host-4 host-5
-  applied "$1/host-1/01-prepare-on-host-1.sh" --fenced host-3,host-4,host-5
+  applied "$1/host-1/1-prepare.sh" --fenced host-3,host-4,host-5
 }
 
 @test "--status names one step, which is recover.sh, and every host names the same" {
@@ -81,13 +81,13 @@ open_five_servers() {
   answer replace return host-2 host-3 no yes
   assert_ended 1
   answer '' '' host-2 host-3 '' no
-  assert_output --regexp 'Enter: host-2=replace.*\[replace\].*To confirm, type host-2.*Enter: no.*kept running\? \[no\]'
+  assert_output --regexp 'Enter: host-2=replace.*\[replace\].*To confirm, type host-2.*kept running\? \[not sure\]'
   assert_line --partial 'Quorum lost: no other server has a leader, and this recovery has stopped host-1'
-  recovered host-1 'Log in to host-3' "${fenced[@]}"
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --no-partition
   recovered host-3 'Log in to host-1'
   lose_hosts host-3
-  answer '' '' host-2 host-3 '' no
-  assert_output --regexp 'host-2 .*\[return\].*kept running\? \[not sure\]'
+  answer '' '' host-2 host-3 no
+  assert_output --regexp 'host-2 .*\[return\]'
 }
 
 @test "a rollback ends the answers" {
@@ -153,7 +153,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   recover host-1 --yes --return host-2
   assert_equal "$(get_recorded_decisions)" 'open host-4=replace'
   assert_next host-1 'Next: Log in to host-2'
-  assert_file_contains "$(here plan-recovery/log)" 'recover.sh  run: etcdctl_timed put plan-recovery/incident open host-4=replace'
+  assert_file_contains "$(here plan-recovery/log)" 'recover@host-1  run: etcdctl_timed put plan-recovery/incident open host-4=replace'
   recover host-1 --yes --return host-2 --replace host-2
   assert_refuses 64 'but so does --replace'
 }
@@ -180,7 +180,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   world_after "${verify}"
   mkdir "$(here plan-recovery/repairs)"
   echo 'rows may be missing' >"$(here plan-recovery/repairs/app)"
-  recovered host-1 'app still needs your decision'
+  undecided app
   assert_next host-1 'app still needs your decision'
   assert_ended 3
   assert_next host-2 'Next: Log in to host-1'
@@ -191,7 +191,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
 }
 
 @test "a Control Plane that is still starting is waited for, and no second recovery begins" {
-  world_after systemd/04-start-on-host-1.sh
+  world_after systemd/host-1/4-start.sh
   in_world rebooted host-1
   in_world cancel_events host-1 unit-start
   in_world event 30 unit-start host-1
@@ -214,7 +214,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   run on_machine host-2 "${GENERATED}/${bundle}/recover.sh" --yes
   assert_line --index -1 --partial 'Log in to host-3'
   switch_off host-2
-  fault 'df --output=avail /' run 'switched_on host-2; tick 20' 1
+  fault 'flock --timeout *' run 'switched_on host-2; tick 20' 1
   recover host-1 --yes
   assert_line --index -1 --partial 'Log in to host-3'
   refute [ -d "$(run_dir host-1 2)" ]
@@ -227,19 +227,19 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   recovered host-2 'Log in to host-1'
   recovered host-1 'Log in to host-3' --replace host-3
   replace_machine host-3
-  killed_at 'etcdctl *put plan-recovery/cleared/*' plain-systemd/if-needed/04-join-on-host-3.sh
+  killed_at 'etcdctl *put plan-recovery/cleared/*' plain-systemd/host-3/6-join.sh
   in_world rebooted host-3
   in_world cancel_events host-3 unit-start
   in_world event 30 unit-start host-3
   set_state host/host-3/unit activating
   run on_machine host-3 "${GENERATED}/${bundle}/recover.sh" --yes
   assert_line --index -1 --partial 'Log in to host-1'
-  refute_output --regexp 'ERROR|reattach-on-host-3'
-  assert [ -e "$(run_dir host-3)/04-join-on-host-3.sh.done" ]
+  refute_output --regexp 'ERROR|6-reattach'
+  assert [ -e "$(run_dir host-3)/join.host-3.done" ]
 }
 
 @test "a rebooted manager that stays down in the Swarm is waited for once, and is told to restart Docker" {
-  world_after three-servers-two-lost/05-reattach-on-host-2.sh
+  world_after three-servers-two-lost/host-2/6-reattach.sh
   set_state "node/$(get_state host/host-2/node)/status" down
   set_state host/host-2/container ''
   in_world end_control_plane host-2
@@ -251,7 +251,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
 
 @test "a client host and a new machine get an answer before the recovery, even if every server has rebooted" {
   compile_variant before-with-client before-the-incident '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client"}]'
-  WORLD_INTACT=yes build_world before-with-client/host-1
+  WORLD_INTACT=yes build_world before-with-client
   bundle='before-with-client'
   lose_hosts host-2 host-3
   assert_next host-4 'Next: run bash recover.sh on one of: host-1 host-2 host-3'
@@ -276,7 +276,11 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   run on_machine host-1 "${GENERATED}/${bundle}/triage.sh"
   assert_refuses 78 'The old cluster is on host-2, host-3'
   assert_line --regexp '^ERROR +host-3 .* has a leader in the old cluster'
+  run -1 grep -q split-brain "$(data_path host-1 plan-recovery/log)"
+  recover host-1 --yes
+  assert_file_contains "$(data_path host-1 plan-recovery/log)" 'recover@host-1:  {"event":"split-brain","hosts":"host-2 host-3"}'
   recovered host-3 'Log in to host-2'
+  assert_file_contains "$(data_path host-3 plan-recovery/log)" 'reattach@host-3:  {"event":"split-brain"'
   recovered host-2 'Log in to host-1'
   recovered host-1 'The recovery is finished'
 }

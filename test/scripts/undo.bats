@@ -2,7 +2,7 @@
 # Rollback: the original data is back in place, and what it replaces is kept. hazards/power-cut.bats interrupts it.
 load case
 
-undo_host_2="${three}/undo/undo-on-host-2.sh"
+undo_host_2="${three}/rollback.sh@host-2"
 
 # roll_back_after SCRIPT [OPTION...]: data and services are as they were, and the plan can start over.
 roll_back_after() {
@@ -17,7 +17,7 @@ roll_back_after() {
   assert_equal "$(sort -u "${WORLD}"/state/service/*/scale)" 0
   already_done "${undo}"
   refused 78 'was rolled back' "${restore}"
-  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
 }
 
 @test "rollback after phase 1" { roll_back_after "${prepare}"; }
@@ -52,7 +52,7 @@ roll_back_after() {
   build_world "${three}"
   killed_at 'docker swarm init*' "${prepare}" "${fenced[@]}"
   already_done "${undo}"
-  recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
+  recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
 }
 
 @test "a rollback is refused for another incident, changed original data or a superseded recovery" {
@@ -105,10 +105,10 @@ roll_back_after() {
 
 # bats test_tags=exhaustive
 @test "a client host's new credentials are replaced only with consent, and only once it is stopped" {
-  local script='guide-rejoin/undo/undo-on-host-4.sh'
+  local script='guide-rejoin/rollback.sh@host-4'
   build_world guide-rejoin
   save_data_tree host-4
-  world_after guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh
+  world_after guide-rejoin/host-1/7-join-client.sh:host-4
   refused 78 'may have accepted writes' "${script}"
   refused_with 78 'this machine cannot scale it down' "${script}" --drop-writes-since-restore
   in_world scale_service control-plane_host-4 0

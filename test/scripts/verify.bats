@@ -71,9 +71,9 @@ load case
 
 # bats test_tags=exhaustive
 @test "running the verify script again verifies the client hosts again" {
-  world_after guide-rejoin/10-verify-on-host-1.sh
+  world_after guide-rejoin/host-1/8-verify.sh
   switch_off host-4
-  refused 75 'host-4 is unreachable' guide-rejoin/10-verify-on-host-1.sh
+  refused 75 'host-4 is unreachable' guide-rejoin/host-1/8-verify.sh
 }
 
 @test "an API error never passes the verification" {
@@ -92,7 +92,7 @@ load case
   echo app-old >"$(run_dir host-1)/failed-before"
   in_world edit_database app '.state = "failed"'
   fails 75 'these databases are not healthy: app' "${verify}"
-  assert [ ! -e "$(run_dir host-1)/${verify##*/}.done" ]
+  assert [ ! -e "$(run_dir host-1)/verify.host-1.done" ]
 }
 
 # bats test_tags=exhaustive
@@ -167,7 +167,7 @@ load case
 
 # bats test_tags=exhaustive
 @test "restart all-at-once: an interruption leaves every service scaled to 1, and the next run finishes" {
-  local script='guide-rejoin/10-verify-on-host-1.sh'
+  local script='guide-rejoin/host-1/8-verify.sh'
   world_before "${script}"
   killed_at 'docker service update *--force *host-2*' "${script}"
   assert_equal "$(sort -u "${WORLD}"/state/service/*/scale)" 1
@@ -176,24 +176,24 @@ load case
 
 # bats test_tags=exhaustive
 @test "restart all-at-once: a removed host is neither started nor waited for" {
-  world_after guide-rejoin/07-join-on-host-2.sh
-  apply_script 09-start-clients-on-host-1.sh
+  world_after guide-rejoin/host-2/6-join.sh
+  apply_script host-1/7-start-clients.sh
   clear_journal
-  applied guide-rejoin/10-verify-on-host-1.sh
+  applied guide-rejoin/host-1/8-verify.sh
   assert_not_ran 'docker service update .*host-3'
-  already_done guide-rejoin/10-verify-on-host-1.sh
+  already_done guide-rejoin/host-1/8-verify.sh
 }
 
 @test "on systemd, a database without an instance on the recovery host is verified where the advice says" {
-  local here='systemd/09-verify-on-host-1.sh' there='systemd/if-needed/verify-databases-on-host-2.sh'
+  local here='systemd/host-1/8-verify.sh' there='systemd/databases/verify-databases.sh@host-2'
   world_before "${here}"
   in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
   refused 78 'has not reached its verification' "${there}" --database app
   fails 75 'these databases could not be verified: app' "${here}"
-  assert_line --regexp "run on host-2: bash .*/${there##*/} --apply --ask --database app$"
+  assert_line --regexp "run on host-2: bash .*/verify-databases.sh'? --apply --ask --host host-2 --recovery-host host-1 --database app$"
   refused 64 'no database was named' "${there}"
   applied "${there}" --ask --database app --compare app
-  assert_line --partial 'repair-on-host-2.sh'
+  assert_line --partial 'databases/repair.sh'
   assert_line --regexp 'app +ok '
   in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
   refused 78 'host-2 has no instance of database app' "${there}" --database app

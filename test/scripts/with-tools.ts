@@ -4,8 +4,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { emitPlanBundle, withTools } from '../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
+import { emitBundle, withTools } from '../../compiler/pipeline/assemble.ts';
 import { withDigest } from '../../compiler/plan/digest.ts';
 import { readPlan } from '../../compiler/plan/read.ts';
 import { toolNames, toolPath } from '../../compiler/tools/tool.ts';
@@ -30,7 +30,7 @@ const carried = tools.map((tool, index) => ({
 }));
 const inventory = readFileSync(join(bundle, 'inventory.json'), 'utf8');
 const contents = withTools(
-  emitPlanBundle(withDigest({ ...read.plan, tools }), inventory, loadTemplates()),
+  emitBundle(withDigest({ ...read.plan, tools }), inventory, loadTemplates()),
   carried,
 );
 await writeBundle(out, contents);

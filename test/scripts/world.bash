@@ -24,12 +24,13 @@ export WORLD_MEMORY="${WORLD}.memory"
 
 # ---- building
 
-# build_world BUNDLE builds the incident of an example: the survivors run without quorum, and the lost hosts are off.
+# build_world BUNDLE [SURVIVOR] builds the incident of an example: the survivors run without quorum, and the lost hosts
+# are off. If the inventory declares no losses, only SURVIVOR, or else the first server, survives.
 # With WORLD_INTACT set, the cluster stays healthy.
 build_world() {
   bundle="$1"
   plan="${GENERATED}/${bundle}/plan.json"
-  cache_world create_world
+  cache_world create_world "${2:-}"
 }
 
 # bats traces every command in order to report where a test failed. In loops that costs more than the work itself.
@@ -39,8 +40,10 @@ untraced() {
 }
 
 create_world() {
+  local survivor="$1"
   rm -rf -- "${WORLD:?}"
-  in_world build_cluster "${plan}"
+  jq --arg survivor "${survivor}" 'if $survivor == "" then . else .recovery.host = $survivor end' "${plan}" >"${WORLD}.json"
+  in_world build_cluster "${WORLD}.json"
   if [[ -z "${WORLD_INTACT:-}" ]]; then in_world cause_incident; fi
 }
 
@@ -53,7 +56,7 @@ compile_variant() (
   if [[ -d "${GENERATED}/${name}" ]]; then return 0; fi
   cd "${TEST_HOME}/.." || return
   jq "${filter}" "generated/${example}/inventory.json" >"${BATS_TEST_TMPDIR}/inventory.json"
-  test/tools/tsx compiler/cli.ts compile "${BATS_TEST_TMPDIR}/inventory.json" --out "${GENERATED}/${name}" --no-lint
+  test/tools/node compiler/cli.ts compile "${BATS_TEST_TMPDIR}/inventory.json" --out "${GENERATED}/${name}" --no-lint
 )
 
 # cache_world COMMAND... runs the command once per test run. Later callers get a copy of the resulting world.
@@ -76,7 +79,7 @@ cache_world() {
   exec {lock}>&-
 }
 
-# clone_world FROM TO copies a world, keeping its preflight records valid.
+# clone_world FROM TO copies a world, keeping its records of phase 1 valid.
 clone_world() (
   untraced
   # shellcheck source=compiler/drill/world/copy.bash
@@ -124,17 +127,27 @@ move_machine() {
 # pin FILE gives it the checksum that the inventory names.
 pin() { in_world pin_snapshot "$1"; }
 
-# find_script BUNDLE/SCRIPT sets SCRIPT to its file, and HOST to the host that runs it.
+# find_script BUNDLE/SCRIPT sets SCRIPT to its file, HOST to the host that runs it, and SCRIPT_OPTIONS to the options that name
+# the other hosts. SCRIPT is a path, then :TARGET if it acts on another host, and @HOST if it is in no host's folder.
 find_script() {
-  SCRIPT="${GENERATED}/$1"
-  HOST=$(sed -n 's/^# .*Run as root on \([^ ]*\) (.*/\1/p; /^$/q' "${SCRIPT}")
+  local name="$1" folder recovery_host
+  SCRIPT="${GENERATED}/${name%%[:@]*}" SCRIPT_OPTIONS=()
+  folder="${SCRIPT%/*}"
+  HOST="${folder##*/}"
+  if [[ "${name}" == *@* ]]; then HOST="${name#*@}" name="${name%@*}"; fi
+  if [[ "${name}" == *:* ]]; then SCRIPT_OPTIONS+=(--target "${name#*:}"); fi
+  if [[ "${SCRIPT}" == */[67]-*.sh ]] && grep -qs "^  \['--recovery-host'\]" "${SCRIPT}" \
+    && grep -q "^readonly -a RECOVERY_HOSTS=(.* .*)" "${SCRIPT}"; then
+    read -r recovery_host <"${WORLD}/state/recovery"
+    SCRIPT_OPTIONS+=(--recovery-host "${recovery_host}")
+  fi
 }
 
 # run_script BUNDLE/SCRIPT [OPTION...] runs it on its host. Like `run`, it sets status and output.
 run_script() {
   find_script "$1"
   shift
-  run on_machine "${HOST}" "${SCRIPT}" "$@"
+  run on_machine "${HOST}" "${SCRIPT}" "${SCRIPT_OPTIONS[@]}" "$@"
 }
 
 # Additional variables in the operator's shell.
@@ -158,7 +171,7 @@ on_machine() {
 
 # options_for BUNDLE/SCRIPT sets OPTIONS_FOR to what an operator would add: the fenced hosts and the join token.
 options_for() {
-  local script="${GENERATED}/$1" host off='' own
+  local script="${GENERATED}/${1%%[:@]*}" host off='' own
   OPTIONS_FOR=()
   if grep -q '^#   --fenced ' "${script}"; then
     IFS= read -r own <"${WORLD}/state/recovery"

@@ -14,7 +14,7 @@ async function compileExamples(checkout: string, out: string): Promise<readonly 
   for (const example of ['five-servers-and-clients', 'systemd']) {
     const bundle = `${out}-${example}`;
     const options = [`generated/${example}/inventory.json`, '--no-lint', '--out', bundle];
-    await $({ quiet: true })`test/tools/tsx ${checkout}/compiler/cli.ts compile ${options}`;
+    await $({ quiet: true })`test/tools/node ${checkout}/compiler/cli.ts compile ${options}`;
     lines.push(...(readFileSync(join(bundle, 'SHA256SUMS'), 'utf8').match(/^.*\.sh$/gmu) ?? []));
   }
   return lines;

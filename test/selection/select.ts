@@ -3,29 +3,27 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { glob } from 'zx';
-import { actions } from '../../compiler/plan/names.ts';
 
 /** The parts of CI that are the main test of these kinds. */
 const kindsOfPart = {
-  etcd: ['prepare', 'restore', 'rewrite', 'undo'],
-  backups: ['snapshot', 'rehearse'],
+  etcd: ['prepare', 'restore', 'rewrite', 'rollback'],
+  backups: ['backup', 'rehearse'],
   triage: ['triage', 'watch'],
   alerts: ['watch'],
   timer: ['install-timer'],
 };
 
-/** Such as `remove` for `if-needed/01-remove-host-2-on-host-1.sh`. */
+/** Such as `remove` for `host-1/5-remove.sh`. */
 export function getKind(path: string): string {
-  const name = basename(path, '.sh').replace(/^\d+-/u, '');
-  const matches = Object.values(actions).filter((action) => name.startsWith(`${action}-`));
-  return matches.sort().at(-1) ?? name;
+  return basename(path, '.sh').replace(/^\d-/u, '');
 }
 
 /** A test names the script that it runs, unless its harness does so. */
 function listDatabaseTests(kind: string): readonly string[] {
   if (['remove', 're-add', 'verify'].includes(kind)) return ['test/databases/'];
   const files = glob.sync('test/databases/**/*.test.ts').sort();
-  const naming = files.filter((file) => readFileSync(file, 'utf8').includes(`'${kind}',`));
+  const role = kind === 'backup' ? 'snapshot' : kind;
+  const naming = files.filter((file) => readFileSync(file, 'utf8').includes(`'${role}',`));
   return kind === 'repair'
     ? ['test/databases/rows/', 'test/databases/remove', 'test/databases/re-add', ...naming]
     : naming;
@@ -38,7 +36,7 @@ export function selectTests(kinds: readonly string[], files: readonly string[]) 
   );
   // A bats file names a script by a variable of case.bash, by its path, or by a helper such as `recovered host-1`.
   const mentions = kinds.map(
-    (kind) => new RegExp(`\\$\\{${kind}\\}|\\b${kind}(?:-\\S*on-|\\.sh|(?:ed)? host-)`, 'u'),
+    (kind) => new RegExp(`\\$\\{${kind}\\}|\\b${kind}(?:\\.sh|(?:ed)? host-)`, 'u'),
   );
   const isAffected = (file: string) =>
     hasNewWorld ||

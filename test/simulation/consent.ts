@@ -15,7 +15,7 @@ const warnings: readonly (readonly [call: RegExp, words: RegExp])[] = [
 
 /** It is shown without a question, and so permits none of the above. */
 const harmlessScreen =
-  /What happens:\n(?: {2}.* {2}(?:are verified|gets its Control Plane).*\n)+\n(?!Cannot|Type show)/u;
+  /What happens:\n(?: {2}.* {2}(?:are verified|gets its Control Plane|gets its backups).*\n)+\n(?!Cannot|Type show)/u;
 
 function listPlacements(): readonly string[] {
   const { spec } = JSON.parse(readWorld('state/database/app.json') || '{}') as {
@@ -34,7 +34,10 @@ export function watchConsent(host: string) {
     if (!isNamed) throw new Finding(`${event}, but the confirmed screen was: ${confirmed.screen}`);
   }
 
-  function checkCall(command: string): void {
+  function checkCall(command: string, output: string): void {
+    // To wait for a host after all loses nothing, so that decision is saved without a question.
+    const savesDecisions = /plan-recovery\/incident|\/fates\b/u.test(command);
+    if (savesDecisions && output.includes('is no longer given up')) return;
     insist(confirmed.screen !== '', command);
     for (const [call, words] of warnings) {
       if (call.test(command)) insist(words.test(confirmed.screen), command);
@@ -62,7 +65,7 @@ export function watchConsent(host: string) {
     check(output: string): void {
       confirmed.screen ||= harmlessScreen.exec(output)?.[0] ?? '';
       const changes = readCalls(host).filter(({ isChange }) => isChange);
-      for (const { command } of changes.slice(checkedCalls)) checkCall(command);
+      for (const { command } of changes.slice(checkedCalls)) checkCall(command, output);
       const current = listPlacements();
       for (const gone of placements.filter((one) => !current.includes(one))) checkDrop(gone);
       // A dry run says whom it would promote in the same words.

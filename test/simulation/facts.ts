@@ -1,11 +1,12 @@
-// Checks every document that verification and promotion judge in the fake world against its schema.
+// Checks the restore plans of the fake world, and every document that verification and promotion judge, against their schemas.
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { Finding } from '../../compiler/drill/invariants.ts';
-import { listWorld, readWorld } from '../../compiler/drill/world.ts';
+import { listWorld, readHost, readWorld } from '../../compiler/drill/world.ts';
+import { restorePlanSchema } from '../../compiler/plan/restore-plan.ts';
 import { databaseFacts, heldNode, holdAnswers, promotionRecord } from '../databases/facts.ts';
 
 const schemas = {
@@ -36,6 +37,14 @@ export function checkFacts(directory: string): void {
       requireValid(schema, `the input of ${name}`, JSON.parse(parts));
     }
     rmSync(file);
+  }
+  for (const host of listWorld('disk')) {
+    const state = `disk/${host}${readHost(host, 'data')}/plan-recovery`;
+    for (const plan of listWorld(state).map((name) =>
+      readWorld(`${state}/${name}/restore-plan.json`),
+    ))
+      if (plan !== '')
+        requireValid(restorePlanSchema, `a restore plan on ${host}`, JSON.parse(plan));
   }
   const keys = `state/keys/${readWorld('state/current') || 'old'}`;
   for (const key of listWorld(keys).filter((each) => each.includes('%promotions%')))

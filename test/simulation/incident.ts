@@ -2,16 +2,16 @@
 
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { serializePlan } from '../../compiler/bundle/bundle.ts';
 import { causeIncident, prepareCluster } from '../../compiler/drill/incident.ts';
 import { changeWorld, connectWorld, runOnHost, writeWorld } from '../../compiler/drill/world.ts';
-import { memoize } from '../../compiler/emit/memoize.ts';
-import { emitRecover, emitTopLevelRecover } from '../../compiler/emit/scripts/recover.ts';
+import { emitRecover } from '../../compiler/emit/scripts/recover.ts';
 import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates, type Templates } from '../../compiler/emit/templates.ts';
 import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { serializePlan } from '../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
+import { memoize } from '../../compiler/text/memoize.ts';
 import { recordFacts } from './facts.ts';
 import { createInventory, type Scenario } from './scenario.ts';
 
@@ -28,32 +28,25 @@ const templates = disableFunction(loadTemplates());
 /** Where the operator keeps a copy of the first host's backup. */
 export const offsiteBackup = join(bundlesDirectory, 'backup.tar');
 
-/**
- * The path of a script that recovers on this host, compiling its bundle if necessary. A bundle from before the
- * incident has a directory for each server, and one recover.sh above them.
- */
+/** The path of a script that recovers on this host, compiling its bundle if necessary. */
 export function locateScript(scenario: Scenario, recoveryHost: string, script: string): string {
-  const directory = join(bundlesDirectory, recoveryHost);
-  const top = scenario.declaresFates ? directory : bundlesDirectory;
-  if (!existsSync(directory)) writeBundle(scenario, recoveryHost, top);
-  return join(existsSync(join(top, script)) ? top : directory, script);
+  const directory = join(bundlesDirectory, scenario.declaresFates ? recoveryHost : 'any');
+  if (!existsSync(directory)) writeBundle(scenario, recoveryHost, directory);
+  return join(directory, script);
 }
 
 /** Leaves out the documents and the checksums, which would take a third of a seed's time. */
 function compileBundle(text: string) {
   const parsed = parseInventory(text, 'inventory.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  return buildPlans(parsed.inventory).flatMap((plan) => {
-    const isAlone = plan.quorum.verdict === 'lost';
-    return [
-      { path: 'plan.json', text: serializePlan(plan) },
-      { path: 'inventory.json', text },
-      emitRecover(plan, templates),
-      ...emitTriage(plan, templates),
-      ...plan.scripts.map(createScriptEmitter(plan, templates)),
-      ...(isAlone ? [] : [{ ...emitTopLevelRecover(plan, templates), path: '../recover.sh' }]),
-    ].map((file) => ({ ...file, path: join(isAlone ? '' : plan.recovery.host, file.path) }));
-  });
+  const plan = buildPlan(parsed.inventory);
+  return [
+    { path: 'plan.json', text: serializePlan(plan) },
+    { path: 'inventory.json', text },
+    emitRecover(plan, templates),
+    ...emitTriage(plan, templates),
+    ...plan.scripts.map(createScriptEmitter(plan, templates).emit),
+  ];
 }
 
 let editScript = (script: string, _path: string) => script;
@@ -96,7 +89,7 @@ export function stageIncident(scenario: Scenario): void {
   }
   const plan = locateScript(scenario, firstHost, 'plan.json');
   changeWorld(
-    `WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster ${plan}; write_to_clusters`,
+    `WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster <(jq '.recovery.host = "${firstHost}"' ${plan}); write_to_clusters`,
   );
   for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
   prepareCluster(scenario);
@@ -115,13 +108,13 @@ function takePrecautions(scenario: Scenario): void {
   const { firstHost, condition, hosts } = scenario;
   const apply = (host: string, command: string) => {
     const [name, ...options] = command.split(' ');
-    const script = locateScript(scenario, firstHost, `before/${name}-on-${host}.sh`);
+    const script = locateScript(scenario, firstHost, `before/${name}.sh`);
     const { status, output } = runOnHost(host, `bash ${script} --apply ${options.join(' ')}`);
     if (status !== 0) throw new Error(`${name} failed on ${host}:\n${output}`);
   };
   for (const command of scenario.precautions ?? []) apply(firstHost, command);
   if (condition === 'damaged' || condition === 'new machine') {
-    apply(firstHost, 'snapshot');
+    apply(firstHost, 'backup');
     changeWorld(
       `data_of ${firstHost}; cp -- "$DATA"/plan-recovery/snapshots/*.tar ${offsiteBackup}`,
     );

@@ -21,4 +21,4 @@ export WORLD_HOME="${WORLD_SUITE}/world"
 source test/scripts/world/suite.bash
 create_test_suite "${PWD}"
 cp test/simulation/faults.bash "${WORLD_HOME}/simulation.bash"
-node --max-semi-space-size=64 --import tsx "test/simulation/${PROGRAM:-cli.ts}" "$@"
+node --max-semi-space-size=64 "test/simulation/${PROGRAM:-cli.ts}" "$@"

@@ -164,7 +164,5 @@ function resumeAfterKill(step: Step, fault: string | undefined): readonly Step[]
   const { host } = step;
   if (fault === 'power-cut') changeWorld(`rebooted ${host}`);
   if (fault === 'pause') changeWorld('tick 7200');
-  return fault === 'undo'
-    ? [{ host, script: `undo/undo-on-${host}.sh`, options: [] }, step]
-    : [step];
+  return fault === 'undo' ? [{ host, script: 'rollback.sh', options: [] }, step] : [step];
 }

@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 if ! type -P systemd-nspawn >/dev/null; then
   bash test/tools/install-packages.sh systemd-container
 fi
-ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
+ETCD_TOOLS=$(test/tools/node test/tools/build.ts)
 ETCD_TOOLS=$(realpath -- "${ETCD_TOOLS}")
 machine=$(mktemp -d)
 WORK="${machine}/share"

@@ -3,7 +3,7 @@
 load ../backups/case
 
 unit='plan-acme-host-1'
-installer='before/install-timer-on-host-1.sh'
+installer='before/install-timer.sh'
 
 setup_file() {
   [[ "$(systemd-detect-virt --container)" == systemd-nspawn ]]
@@ -61,8 +61,16 @@ get_property() { systemctl show --value --property "$2" "${unit}@$1"; }
   assert_equal "$(kept)" '1 2 3'
 }
 
+@test "the set-up fails if a hardened unit cannot run what a root shell can" {
+  local drop_in="/etc/systemd/system/${unit}@.service.d/hardened.conf"
+  printf '[Service]\nInaccessiblePaths=%s\n' "${DATA}" >"${drop_in}"
+  expect 1 'their scripts fail when systemd runs them' "${installer}" --apply
+  rm "${drop_in}"
+  expect 0 'Done.' "${installer}" --apply
+}
+
 @test "a temporary failure is retried, and a lasting one fails the unit" {
-  local script="/usr/local/lib/${unit}/before/snapshot-on-host-1.sh"
+  local script="/usr/local/lib/${unit}/before/backup.sh"
   echo down >"${WORK}/swarm/role"
   expect 1 'the timers are installed, but the first backup failed' "${installer}" --apply
   refute systemctl start "${unit}@snapshot"

@@ -1,9 +1,9 @@
 // Every kind of script that the compiler can emit.
 
-import { emitBundle } from '../../compiler/bundle/bundle.ts';
+import { emitExecutables } from '../../compiler/emit/executables.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../compiler/plan/build.ts';
 import { unwrap } from './unwrap.ts';
 
 /** The scripts of a cluster that uses every feature, before an incident and after a total loss. */
@@ -36,10 +36,10 @@ function emitScripts(orchestrator: string) {
     hosts: hosts.map((host) => ({ ...host, state: 'replaced' })),
   };
   return [inventory, totalLoss].flatMap((value) => {
-    const plans = buildPlans(unwrap(parseInventory(JSON.stringify(value), 'all')).inventory);
-    const files = [...emitBundle(plans.slice(0, 1), null, loadTemplates())];
+    const plan = buildPlan(unwrap(parseInventory(JSON.stringify(value), 'all')).inventory);
+    const files = [...emitExecutables(plan, loadTemplates())];
     return files
-      .filter(({ path }) => path.endsWith('.sh'))
+      .filter(({ path }) => path.endsWith('.sh') && !path.startsWith('h-1/'))
       .map(({ path, text }) => ({ orchestrator, path, text }));
   });
 }

@@ -1,5 +1,5 @@
 // fast-check, with the same cases in every run. PLAN_FUZZ_SEED=N tries others.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 fc.configureGlobal({ seed: Number(process.env.PLAN_FUZZ_SEED ?? 1) });
 

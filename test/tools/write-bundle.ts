@@ -1,7 +1,7 @@
 // Writes a bundle's files to a directory, as `plan compile --no-lint` does.
 
-import type { Contents } from '../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../compiler/bundle/deliver.ts';
+import type { Contents } from '../../compiler/bundle/manifest.ts';
 
 /** Writes a bundle. Throws if it cannot be written. */
 export async function writeBundle(directory: string, files: Contents): Promise<void> {

@@ -14,7 +14,7 @@ import {
   type Step,
   setOption,
 } from './operator.ts';
-import { finish, getClosingLine, logIn } from './rules.ts';
+import { finish, getClosingLine, isFinished, logIn } from './rules.ts';
 
 /** What the operator knows. */
 export interface Notes {
@@ -133,6 +133,25 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, flag, databases) => addFlag(situation, flag, databases),
   ],
   [
+    /add --remove-running (\S+)/u,
+    (situation, host) =>
+      hasLostDisk(situation, host)
+        ? [addOptions(situation.step, '--remove-running', host)]
+        : [recoverOn(host)],
+  ],
+  [
+    /add --data-lost (\S+)/u,
+    (situation, databases) => {
+      if (situation.notes.incident.condition !== 'new machine')
+        throw new Finding(`the data of ${databases} is called missing on a machine that has it`);
+      return addFlag(situation, '--data-lost', databases);
+    },
+  ],
+  [
+    /Postgres accepts no query from .*\nFix: .*add --open-node (\S+)/u,
+    (situation, nodes) => [addOptions(situation.step, '--open-node', nodes)],
+  ],
+  [
     /add --accept-divergence (\S+)/u,
     (situation, database) => addFlag(situation, '--accept-divergence', database),
   ],
@@ -142,7 +161,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
       addFlag(situation, '--from', file === 'FILE' ? situation.notes.backup : file),
   ],
   [
-    /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its bundle/u,
+    /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its (?:bundle|scripts)/u,
     ({ step }, undo, host) => [
       ...(undo ? [{ ...step, script: undo, options: [] }] : []),
       recoverOn(host, `--recovery-host ${host}`),
@@ -191,7 +210,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     ({ notes, later }) => (later.length > 0 ? [] : [recoverOn(notes.recoveryHost)]),
   ],
   [
-    /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+-on-\S+\.sh) (?:again|first)/u,
+    /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+\/[1-4]-\w+\.sh|rollback\.sh) (?:again|first)/u,
     runFirst,
   ],
   [
@@ -233,8 +252,11 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     },
   ],
   [
-    /Fix: run on \S+: bash recover\.sh --replace (\S+); then on/u,
-    (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
+    /Fix: run on \S+: bash recover\.sh --replace (\S+) --remove-running \S+; then on/u,
+    (situation, host) => [
+      addOptions(removeHosts(situation, [host]), '--remove-running', host),
+      recoverOn(host),
+    ],
   ],
   [
     /Fix: on (\S+), run bash recover\.sh; if that has nothing to do, restart/u,
@@ -251,7 +273,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, host) => [goTo(situation, host)],
   ],
   [
-    /Fix: .*run bash recover\.sh there.*--replace (\S+)/u,
+    /Fix: .*run bash recover\.sh there.*--replace ([\w-]+)/u,
     (situation, host) => [goTo(situation, host)],
   ],
   [
@@ -297,7 +319,10 @@ export function listRules(notes: Notes): readonly Rule[] {
   });
   return [
     noteMoves,
-    (situation) => (isHandOver(situation) ? undefined : followFix({ ...situation, notes })),
+    (situation) =>
+      isHandOver(situation) || isFinished(situation)
+        ? undefined
+        : followFix({ ...situation, notes }),
     resumeAgenda,
     finish,
     handOver,

@@ -1,10 +1,12 @@
 // What the operator types when recover.sh asks on a terminal.
 
+import { wasPartitioned } from '../incident.ts';
 import { changeWorld, readWorld } from '../world.ts';
 import { hasDamagedData, hasLostDisk, type Notes } from './advice.ts';
 
 /** The first that matches the end of the screen counts. */
 const questions = [
+  ['zone', /Zone \S+ \((.*)\) \[re.*\]: $/u],
   ['fate', /(\S+) \(\S+\) \[re\w+\]: $/u],
   ['fencing', /To confirm, type (\S+):\n$/u],
   ['partition', /kept running\? \[[\w ]+\]: $/u],
@@ -23,11 +25,20 @@ export type Answers = Readonly<
 export function createAnswers(notes: Notes, host: string): Answers {
   return {
     fate: (lost) => getTrueFate(notes, lost),
-    fencing: (server) => {
-      if (server !== host) changeWorld(`switched_off ${server}`);
-      return server;
+    zone: (hosts) =>
+      hosts
+        .split(', ')
+        .map((lost) => `${lost}=${getTrueFate(notes, lost)}`)
+        .join(' '),
+    fencing: (name, screen) => {
+      const zoneServers = /Are (.*) powered off .*\n$/u.exec(screen)?.[1]?.split(' and ');
+      for (const machine of zoneServers ?? [name]) {
+        const [server] = machine.split(' ');
+        if (server !== host) changeWorld(`switched_off ${server}`);
+      }
+      return name;
     },
-    partition: () => 'no',
+    partition: () => (wasPartitioned(notes.incident) ? 'not sure' : 'no'),
     backup: (offered) => (offered === '' ? notes.backup : ''),
     recoveryHost: () => notes.recoveryHost,
     token: (role) => readWorld(`disk/${host}/root/${role}-token`),

@@ -77,7 +77,9 @@ export async function confirmFinished(run: Adapter['run'], last: Step): Promise<
   const { status, output } = await run(addOptions(last, '--json'));
   const json = /^\{$.*^\}$/msu.exec(output)?.[0] ?? '{}';
   const { state, databases } = JSON.parse(json) as { state?: string; databases?: object };
-  const needsDecision = Object.values(databases ?? {}).includes('REPAIR');
+  const needsDecision = Object.values(databases ?? {}).some((one) =>
+    ['REPAIR', 'AT RISK'].includes(one),
+  );
   if (needsDecision ? status !== 3 || state !== 'here' : status !== 0 || state !== 'finished') {
     throw new Error(`recover.sh --json denies that the recovery is finished:\n${output}`);
   }

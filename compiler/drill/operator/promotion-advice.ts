@@ -2,6 +2,7 @@
 
 import { changeWorld, readHost } from '../world.ts';
 import type { Notes } from './advice.ts';
+import { readChoices } from './choices.ts';
 import { getOption, recoverOn, type Situation, type Step, setOption } from './operator.ts';
 
 /** Runs the systemctl commands that a script asks for on other hosts. Returns the commands to run before this one again. */
@@ -17,7 +18,7 @@ export function followPromotionAdvice(
   // Only the last report on the node counts.
   const report = output.split(/^(?=Promoting |WARNING: app:n1 )/mu).at(-1) ?? '';
   const find = (pattern: RegExp) => pattern.exec(report)?.slice(1) ?? [];
-  const isStuck = status === 75;
+  const isStuck = status === 75 || /^Next: (?:choose the primary|give .* a primary)/mu.test(output);
 
   const [stopped] = /^Fix: .* Then add --stopped (\S+)/mu.exec(output)?.slice(1) ?? [];
   if (stopped !== undefined) {
@@ -25,11 +26,13 @@ export function followPromotionAdvice(
     const list = [getOption(step, '--stopped') ?? [], stopped].flat().join();
     return [setOption(step, '--stopped', list)];
   }
+  const [best] = readChoices(report, 'app:n1');
+  if (best !== undefined) {
+    return isStuck ? [recoverOn(best.host, best.options), recoverOn(recoveryHost)] : [];
+  }
   const [host, named] = find(/run on (\S+): bash recover\.sh --promote (\S+)/u);
   if (host !== undefined && named !== undefined)
     return [recoverOn(host, `--promote ${named}`), recoverOn(recoveryHost)];
-  const [chosen] = find(/^Choose one, for example: bash recover\.sh --promote (\S+)/mu);
-  if (chosen !== undefined && isStuck) return [recoverOn(step.host, `--promote ${chosen}`), step];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
   // Only a reattachment gives an instance the new addresses.
   const isCutOff =
@@ -44,7 +47,7 @@ export function followPromotionAdvice(
   const [awaited] = find(
     /(?:stays read-only until \S+|waiting for its data to be checked: run bash recover\.sh) on ([\w-]+)/u,
   );
-  if (awaited === undefined || !isStuck || !/no primary|not healthy/u.test(output)) return [];
+  if (awaited === undefined || !isStuck || !/(?:no|a) primary|not healthy/u.test(output)) return [];
   const fate = incident.hosts.find(({ id }) => id === awaited)?.fate;
   if (fate === 'gone' || (fate === 'replaced' && readHost(awaited, 'joined') === '')) {
     const gone = [getOption(step, '--replace') ?? [], awaited].flat().join();

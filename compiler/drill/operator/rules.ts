@@ -12,7 +12,7 @@ import {
 
 interface Destination {
   readonly step: Step;
-  /** The script that is due there, if recover.sh has named it. */
+  /** The script that is due there, with its target, if recover.sh has named it. */
   readonly due?: string | undefined;
 }
 
@@ -25,12 +25,13 @@ export type Travel = (
 /** The `text` of `recover.sh --json`. */
 export const getClosingLine = (output: string): string => output.trimEnd().split('\n').at(-1) ?? '';
 
+const needsDecision = ({ status, output }: Run): boolean =>
+  status === 3 && /The cluster is back, but .* needs your decision/u.test(getClosingLine(output));
+
 /** Also if a database still needs its owner's decision, which is not for the operator of a test to make. */
 export const isFinished = ({ status, output }: Run): boolean =>
-  status === 0 &&
-  /The recovery is finished|The cluster is back, but .* needs your decision/u.test(
-    getClosingLine(output),
-  );
+  needsDecision({ status, output }) ||
+  (status === 0 && getClosingLine(output).includes('The recovery is finished'));
 
 export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
 
@@ -38,7 +39,7 @@ export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' :
 export function logIn(travel: Travel): Rule {
   return (situation) => {
     const handOver =
-      /Next: (?:(\S+)[.,] )?(?:Log in to|here on) ([^\s,]+).* run: bash recover\.sh(.*)$/u;
+      /Next: (?:(\S+(?: --target \S+)?)[.,] )?(?:Log in to|here on) ([^\s,]+).* run: bash recover\.sh(.*)$/u;
     const [, due, host, options] = handOver.exec(getClosingLine(situation.output)) ?? [];
     if (host === undefined) return undefined;
     return travel({ step: recoverOn(host, options), due }, situation);

@@ -129,12 +129,15 @@ pin_snapshot() {
   printf 's/^%s/%s/\n' "${sum%% *}" "${pinned}" >"${WORLD}/sums"
 }
 
-# One database, with a node on every server and on every client that survives.
+# One database, with a node on every server and on the first ten clients that survive. Every node subscribes to every
+# other, so a node on each of 1,000 hosts would mean a million subscriptions.
 build_database() {
-  local host
+  local host clients=0
   local -a nodes=()
   for host in "${HOSTS[@]}"; do
-    if is "host/${host}/mode" server || is "host/${host}/state" alive; then nodes+=("${host}"); fi
+    if is "host/${host}/mode" server || { is "host/${host}/state" alive && ((++clients <= 10)); }; then
+      nodes+=("${host}")
+    fi
   done
   jq -cn -L "${WORLD_HOME}/model" 'include "database"; create_database($ARGS.positional)' --args "${nodes[@]}" \
     >"${STATE_DIR}/database/app.json"

@@ -27,7 +27,7 @@ find_host_at() {
   AT=''
 }
 
-# Connects to ADDRESS:PORT. Sets AT, and LISTENER to unreachable, closed, swarm, api, client, peer or,
+# Connects to ADDRESS:PORT. Sets AT, and LISTENER to unreachable, closed, swarm, postgres, api, client, peer or,
 # for an etcd that a script has started, process.
 connect() {
   local authority="$1" port="${1##*:}" cp managers
@@ -41,6 +41,8 @@ connect() {
     LISTENER=unreachable
   elif [[ "${port}" == 2377 ]]; then
     if is "host/${AT}/swarm" manager leaderless recovering; then LISTENER=swarm; fi
+  elif [[ "${port}" == 5432 ]]; then
+    if starts_postgres_at_boot "${AT}"; then LISTENER=postgres; fi
   elif [[ "${AT}" == "${WORLD_HOST}" ]] && find_process "${authority}"; then
     LISTENER=process
   elif is "host/${AT}/api-port" "${port}"; then
@@ -55,6 +57,13 @@ connect() {
   fi
 }
 
+# On systemd, an instance has a unit of its own, which does not depend on the Control Plane.
+starts_postgres_at_boot() {
+  local data
+  take data "host/$1/data"
+  is orchestrator systemd && [[ -d "${WORLD}/disk/$1${data}/instances/db-1" ]]
+}
+
 runs_etcd() {
   is "host/$1/cp" stuck noquorum intact serving && is "host/$1/mode" server
 }
@@ -66,7 +75,7 @@ is_stalled() {
 
 # Succeeds if this etcd, started by a script, still runs. Process ids are reused from run to run.
 is_alive() {
-  [[ "/proc/$1/exe" -ef "${WORLD_SUITE}/holders/etcd" ]]
+  [[ "/proc/$1/exe" -ef "${WORLD_SUITE}/holders/sleep" ]]
 }
 
 # Sets PROCESS_DIR to the data directory of the script's etcd that listens at ADDRESS:PORT.

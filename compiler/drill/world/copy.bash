@@ -1,16 +1,18 @@
 # shellcheck shell=bash
-# copy_world FROM TO. A preflight record identifies the data by inode, so it is rewritten to match the copy.
+# copy_world FROM TO. The record of phase 1 identifies the data by inode, so it is rewritten to match the copy.
+# Earlier releases named that record `seal`.
 copy_world() {
   local record folder run old sum copied
   cp -a -- "$1" "$2"
-  find "$2/disk" -path '*/plan-recovery/seal' -printf '%P\n' | while IFS= read -r record; do
-    folder="disk/${record%/*}"
-    run=$(sed -n 's/^run //p' "$2/disk/${record}")
-    old="${folder%/*}/etcd"
-    if [[ -e "$1/${folder}/${run}/before/etcd" ]]; then old="${folder}/${run}/before/etcd"; fi
+  find "$2/disk" \( -path '*/plan-recovery/seal' -o -name 'prepare.*.done' \) -printf '%P\n' | while IFS= read -r record; do
+    folder="disk/${record%/plan-recovery/*}"
+    run="disk/${record%/*}"
+    if [[ "${record}" == */seal ]]; then run+="/$(sed -n 's/^run //p' "$2/disk/${record}")"; fi
+    old="${folder}/etcd"
+    if [[ -e "$1/${run}/before/etcd" ]]; then old="${run}/before/etcd"; fi
     sum=$(get_data_digest "$1/${old}")
     copied=$(get_data_digest "$2/${old}")
-    sed -i "s/^data ${sum%% *} .*/data ${copied}/" "$2/disk/${record}"
+    sed -i "s/${sum%% *}/${copied%% *}/" "$2/disk/${record}"
   done
 }
 get_data_digest() { (find "$1/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true) | sort | sha256sum; }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What a drill adds to the world: the bundle on every host, and programs for a person.
+# What a drill adds to the world: the bundle on every host, the start guard, and programs for a person.
 
 build_drill() {
   local plan="$1" bundle_directory="$2" socket host
@@ -13,6 +13,31 @@ build_drill() {
   # The sandbox has only one user.
   printf '#!/bin/bash\n' >"${WORLD_SUITE}/tools/chown"
   install_shell_commands
+}
+
+# Writes the start guard for each server, with the functions of the scripts that `library` has.
+# shellcheck disable=SC2034 # get_start_guard_script reads these variables
+install_start_guards() {
+  local library="$1" HOST DATA_DIR SERVICE url folder
+  local -a SERVERS=()
+  local -A PEER_URL_OF=()
+  # shellcheck source=/dev/null
+  source "${library}"
+  take SERVICE unit
+  for HOST in "${HOSTS[@]}"; do
+    take_url url "${HOST}" peer
+    PEER_URL_OF["${HOST}"]="${url}"
+    if is "host/${HOST}/mode" server; then SERVERS+=("${HOST}"); fi
+  done
+  for HOST in "${SERVERS[@]}"; do
+    take DATA_DIR "host/${HOST}/data"
+    folder="${WORLD}/disk/${HOST}/etc/systemd/system/${SERVICE}.d"
+    mkdir -p "${folder}"
+    get_start_guard_script >"${folder}/plan-start-guard.sh"
+    get_start_guard_drop_in >"${folder}/plan-start-guard.conf"
+    reload_units "${HOST}"
+  done
+  put start-guard installed
 }
 
 link_socket() {

@@ -5,7 +5,7 @@
 record_change() {
   local script="/proc/${CLEAN:-}/fd/255" note="/tmp/script-${CLEAN:-}" directory name former address
   # Every script exports its process ID as CLEAN, and bash keeps the script open as descriptor 255.
-  if [[ ! -d "${WORLD_SUITE}/changes" || ! -f "${script}" ]]; then return 0; fi
+  if [[ ! -d "${WORLD_SUITE}/changes" || ! -f "${script}" || -e "${WORLD}.unrecorded" ]]; then return 0; fi
   if [[ ! -s "${note}" ]]; then note_script "${script}" "${note}"; fi
   read -r name <"${note}"
   # The lists have the inventory's addresses.
@@ -25,7 +25,7 @@ note_script() {
   digest="${digest%% *}"
   for directory in "${WORLD_SUITE}/changes" "${WORLD}/changes"; do
     if [[ -d "${directory}" && ! -e "${directory}/${digest}.sh" ]]; then
-      cp -- "${script}" "${directory}/draft.${SRANDOM}.${digest}" && mv -- "${_}" "${directory}/${digest}.sh"
+      cp -- "${script}" "${directory}/draft.$$.${RANDOM}.${digest}" && mv -- "${_}" "${directory}/${digest}.sh"
     fi
   done
   while IFS= read -rd '' argument; do

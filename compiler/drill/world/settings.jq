@@ -1,11 +1,12 @@
 # Turns a plan into the world's first state. Prints the host ids, and then one line per value: FILE VALUE.
 def lines($prefix): to_entries[] | .key as $key | [.value] | flatten[] | values | "\($prefix)\($key) \(.)";
 
-.recovery as $recovery | .cluster
+(.recovery + {host: (.recovery.host // .cluster.hosts[0].id)}) as $recovery | .cluster
 | (.hosts | map(.id) | join(" ")),
   ({
     recovery: $recovery.host, restart: $recovery.restart, scheme: .api.scheme, orchestrator: (.orchestrator // "swarm"),
     unit: .systemd.unit, "config-file": .systemd.configFile, "stack-file": .stackFile,
+    servers: [.hosts[] | select(.mode == "server") | .id],
     "api-files": [.api | .caCert, .clientCert, .clientKey],
     "snapshot-file": $recovery.snapshot.path, "snapshot-sha256": $recovery.snapshot.sha256
   } | lines("")),

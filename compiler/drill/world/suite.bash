@@ -16,10 +16,10 @@ create_suite() {
 install_commands() {
   local command paths
   local -a simulated=(chattr curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rclone rsync ss systemctl)
-  local -a wrapped=(chcon chmod chown cp date df find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
-    timeout touch)
-  local -a real=(awk base64 basename bash cat cmp comm cut diff dirname du env findmnt grep gzip head
-    ionice jq mkfifo mktemp mountpoint od paste readlink realpath renice sed setpriv sort stat sync tail tar tr true uname uniq wc xargs)
+  local -a wrapped=(chcon chmod chown cp date find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep stat
+    tee timeout touch)
+  local -a real=(awk base64 basename bash cat cmp comm cut df diff dirname du env findmnt grep gzip head
+    ionice jq mkfifo mktemp mountpoint od paste readlink realpath renice sed setpriv sort sync tail tar tr true uname uniq wc xargs)
   if type -P age >/dev/null; then real+=(age); fi
   for command in "${real[@]}" "${wrapped[@]}"; do
     if ! type -P "${command}" >/dev/null; then echo "${command} is not installed" >&2 && return 1; fi
@@ -29,7 +29,8 @@ install_commands() {
   ln -s -t "${WORLD_SUITE}/bin" "${real[@]/#/${WORLD_SUITE}/tools/}"
   for command in "${simulated[@]}" "${wrapped[@]}"; do ln -s "${WORLD_SUITE}/world/fake" "${WORLD_SUITE}/bin/${command}"; done
   ln -s bash "${WORLD_SUITE}/bin/sh"
-  cp -- "${WORLD_SUITE}/tools/sleep" "${WORLD_SUITE}/holders/etcd"
+  # A fake etcd runs this copy. It keeps its name, by which uutils knows what to be.
+  cp -- "${WORLD_SUITE}/tools/sleep" "${WORLD_SUITE}/holders/sleep"
 }
 
 # Stands in for Docker's socket. Nothing listens on it.

@@ -7,9 +7,9 @@
 
 import { type BashFunction, parseFunctions } from '../../bash/functions.ts';
 import { type Comment, flatten, type Outline } from '../../bash/syntax.ts';
-import type { Constants } from '../scripts/constants.ts';
+import { memoize } from '../../text/memoize.ts';
 import type { Condition, DeclaredChange } from './list.ts';
-import { evaluateWord, expandText, type Scope, type Value } from './scope.ts';
+import { type Constants, evaluateWord, expandText, type Scope, type Value } from './scope.ts';
 
 export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\))?$/u;
 const conditionPattern = /^(When|Rarely): (.*)$/u;
@@ -31,7 +31,7 @@ export function findChangingFunctions(library: readonly BashFunction[]): Changin
   return new Map(library.filter(({ name }) => changing.has(name)).map((each) => [each.name, each]));
 }
 
-export function declaresChange({ text }: Pick<BashFunction, 'text'>): boolean {
+function declaresChange({ text }: Pick<BashFunction, 'text'>): boolean {
   return /^\s*# (?:Change|Irreversible): /mu.test(text);
 }
 
@@ -40,6 +40,10 @@ interface Source {
   readonly library: ChangingFunctions;
   readonly constants: Constants;
 }
+
+const indexOwnFunctions = memoize(
+  (main) => new Map(parseFunctions(main).map((definition) => [definition.name, definition])),
+);
 
 type Predicate = (word: string) => boolean;
 
@@ -55,7 +59,7 @@ interface Path {
 
 /** Returns the changes that the script's `preflight` and `apply` can reach, in the order of execution. */
 export function collectChanges({ main, library, constants }: Source): DeclaredChange[] {
-  const own = new Map(parseFunctions(main).map((definition) => [definition.name, definition]));
+  const own = indexOwnFunctions(main);
   const isFunction = (word: string) => own.has(word) || library.has(word);
   const changes: DeclaredChange[] = [];
 
@@ -76,7 +80,7 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
 
   function visit(node: Outline, outer: Path): void {
     let path = outer;
-    if (node.kind === 'function' || node.kind === 'statement') {
+    if ((node.kind === 'function' || node.kind === 'statement') && node.comments.length > 0) {
       path = addConditions(path, node.comments);
       changes.push(...readDeclarations(node, path, isFunction));
     } else if (node.kind === 'loop') {

@@ -1,5 +1,7 @@
-// Formats and parses the list of changes in the header of a script. The dry run, the review and the tests all read that
-// list.
+// Formats a script's changes twice: as a table, which its dry run prints, and as a list in its header, which people read.
+// The review parses that list, because it has to open the bundles of every release.
+
+import { upgradeChangeList } from '../../earlier/scripts.ts';
 
 export interface Condition {
   readonly text: string;
@@ -50,23 +52,51 @@ export function describeIrreversible(changes: readonly DeclaredChange[]): string
   return irreversible.length === 0 ? '' : `${[...new Set(usual), ...rare].join('; ')}.`;
 }
 
-export function formatChangeList(changes: readonly DeclaredChange[]): string {
+/** Groups the changes by their step and its conditions, and leaves out the redundant ones. */
+function groupByStep(changes: readonly DeclaredChange[]) {
   const steps = new Map<string, readonly DeclaredChange[]>();
   for (const change of changes) {
-    const heading = `#   ${change.step.name}:${formatConditions(change.step.conditions)}`;
+    const heading = `${change.step.name}:${formatConditions(change.step.conditions)}`;
     const listed = steps.get(heading) ?? [];
     if (!listed.some((other) => covers(other, change))) steps.set(heading, [...listed, change]);
   }
-  if (steps.size === 0) return '#   none';
-  const formatEntry = ({ command, note, isIrreversible, place, conditions }: DeclaredChange) =>
-    `#     ${isIrreversible ? '!' : ' '} ${command}${note && `  (${note})`}${formatConditions(conditions)}  @${place}`;
+  return [...steps];
+}
+
+function formatChange({ command, note, isIrreversible, conditions }: DeclaredChange): string {
+  return `${isIrreversible ? '!' : ' '} ${command}${note && `  (${note})`}${formatConditions(conditions)}`;
+}
+
+export function formatChangeList(changes: readonly DeclaredChange[]): string {
+  const steps = groupByStep(changes);
+  if (steps.length === 0) return '#   none';
+  const formatEntry = (change: DeclaredChange) => `#     ${formatChange(change)}  @${change.place}`;
   const formatSteps = (isWanted: (change: DeclaredChange) => boolean) =>
-    [...steps].flatMap(([heading, listed]) =>
-      listed.some(isWanted) ? [heading, ...listed.filter(isWanted).map(formatEntry)] : [],
+    steps.flatMap(([heading, listed]) =>
+      listed.some(isWanted) ? [`#   ${heading}`, ...listed.filter(isWanted).map(formatEntry)] : [],
     );
   const usual = formatSteps((change) => !isRare(change));
   const rare = formatSteps(isRare);
   return [...usual, ...(rare.length > 0 ? ['#   ONLY ON RARER PATHS', ...rare] : [])].join('\n');
+}
+
+/**
+ * Returns the rows of the table CHANGES, which show_planned_changes reads: the step, the option without which the change
+ * is not made, the step's conditions, and the change. A variable is written as %{NAME}, which needs no escaping in bash.
+ */
+export function formatChangeTable(changes: readonly DeclaredChange[]): readonly string[] {
+  const listed = groupByStep(changes).flatMap(([, each]) => each);
+  const rows = [...listed.filter((change) => !isRare(change)), ...listed.filter(isRare)].map(
+    (change) => {
+      const { step, conditions } = change;
+      const [flag] = conditions.flatMap(({ text }) => /^--\S+(?= is given$)/u.exec(text) ?? []);
+      return [step.name, flag, formatConditions(step.conditions), formatChange(change)]
+        .join('|')
+        .replace(/\$([A-Za-z_]+)/gu, '%{$1}')
+        .replace(/\$\{([A-Z_]+_OF\[[^\]]+\])\}/gu, '%{$1}');
+    },
+  );
+  return [...new Set(rows)];
 }
 
 /** Whether `listed` makes `other` redundant: it is the same command, and it runs whenever `other` would. */
@@ -83,12 +113,8 @@ function formatConditions(conditions: readonly Condition[]): string {
 
 const conditionsPart = String.raw`((?: {2}\[(?:rarely, )?if [^\]]*\])*)`;
 const headingLine = new RegExp(`^# {3}([a-z_]+):${conditionsPart}$`, 'u');
-/**
- * Matches one entry of the list. An entry ends with its `FUNCTION:LINE`. In an earlier release, it began with a line
- * number instead.
- */
 const entryLine = new RegExp(
-  String.raw`^#(?: {3,}(\d+)| {4}) ([! ]) (.*?)(?: {2}\(([^()]*)\))?${conditionsPart}(?: {2}@(\w+:\d+))?$`,
+  String.raw`^# {5}([! ]) (.*?)(?: {2}\(([^()]*)\))?${conditionsPart}(?: {2}@(\w+:\d+))?$`,
   'u',
 );
 
@@ -100,18 +126,17 @@ export function readChangeList(script: string): readonly Change[] | undefined {
   const locate = createLocator(script);
   const changes: Change[] = [];
   let step: Change['step'] = { name: '', conditions: [] };
-  for (const text of header.slice(start).split('\n')) {
+  for (const text of upgradeChangeList(header.slice(start)).split('\n')) {
     const [, name, stepConditions = ''] = headingLine.exec(text) ?? [];
     if (name !== undefined) step = { name, conditions: readConditions(stepConditions) };
-    const [, line, mark, command, note = '', conditions = '', place = ''] =
-      entryLine.exec(text) ?? [];
+    const [, mark, command, note = '', conditions = '', place = ''] = entryLine.exec(text) ?? [];
     if (command === undefined) continue;
     changes.push({
       command,
       note,
       isIrreversible: mark === '!',
       place,
-      line: line === undefined ? locate(place) : Number(line),
+      line: locate(place),
       step,
       conditions: readConditions(conditions),
     });
@@ -121,10 +146,10 @@ export function readChangeList(script: string): readonly Change[] | undefined {
 
 /**
  * Returns a function that converts `FUNCTION:LINE` into a line number of the script, or into 0 if there is no such
- * function.
+ * function. `script:LINE` counts from the top.
  */
 export function createLocator(script: string): (place: string) => number {
-  const linesBefore = new Map<string, number>();
+  const linesBefore = new Map([['script', 0]]);
   let commentStart = 0;
   for (const [index, line] of script.split('\n').entries()) {
     if (line.startsWith('#')) continue;
@@ -144,13 +169,6 @@ function readConditions(text: string): readonly Condition[] {
     text: condition,
     isRare: rarely !== undefined,
   }));
-}
-
-/** Removes the source positions from the list of changes, because editing a shared function can shift them. */
-export function removeChangeLines(script: string): string {
-  return script
-    .replace(/^# {3,}\d+ (?=[! ] )/gmu, '# ')
-    .replace(/^(# {5}[! ] .*) {2}@\w+:\d+$/gmu, '$1');
 }
 
 /** Removes the list's entries and step headings from the header, and keeps the legend above them. */

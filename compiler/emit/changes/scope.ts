@@ -2,7 +2,11 @@
 // host names and paths.
 
 import type { Word, WordPart } from 'unbash';
-import type { Constants } from '../scripts/constants.ts';
+
+/** The values at the top of a script. Each is a string, an array or an associative array. */
+export type Constants = Readonly<
+  Record<string, string | readonly string[] | ReadonlyMap<string, string>>
+>;
 
 /** All the strings that a word can expand to, or undefined if its value is known only at run time. */
 export type Value = readonly string[] | undefined;

@@ -1,15 +1,21 @@
 // Maps each step of pgEdge's Total Quorum Loss Recovery Guide to the scripts that perform it.
 
-import type { Plan, Script } from '../../plan/ir.ts';
+import type { Plan, Role } from '../../plan/ir.ts';
+import { jobs } from '../../plan/jobs.ts';
+import { type Command, listCommands } from '../../plan/steps.ts';
+import { memoize } from '../../text/memoize.ts';
 import { summarizeScript } from '../parts.ts';
-import { createScriptEmitter } from '../scripts/script.ts';
+import { render } from '../render.ts';
+import { buildPlanView } from '../scripts/view.ts';
 import type { Templates } from '../templates.ts';
 
 /** A section of the guide and its scripts in a plan. */
 export interface GuideRow {
   readonly guide: string;
   readonly title: string;
-  readonly scripts: readonly Pick<Script, 'path' | 'when' | 'host'>[];
+  readonly scripts: readonly (Pick<Command, 'path' | 'options' | 'host'> & {
+    readonly when: string;
+  })[];
   /** Why the section has no script. */
   readonly because: readonly string[];
 }
@@ -61,14 +67,27 @@ const sections: readonly (readonly [guide: string, title: string, because: strin
 
 /** All sections in the order of the guide. */
 export function buildGuideRows(plan: Plan, templates: Templates): readonly GuideRow[] {
-  const emitScript = createScriptEmitter(plan, templates);
-  const summaries = plan.scripts.map((script) => {
-    const { path, when, host } = script;
-    return {
-      sections: summarizeScript(emitScript(script).text).sections,
-      script: { path, when, host },
-    };
-  });
+  const view = { ...buildPlanView(plan), host: { id: 'HOST' } };
+  const listSections = memoize(
+    (role) => summarizeScript(render(templates.scripts[role as Role], view)).sections,
+  );
+  const inOrder = listCommands(plan);
+  const others = plan.scripts
+    .filter(({ role, host }) => host === null && !inOrder.some((command) => command.role === role))
+    .map(({ role, path }) => {
+      const isBackup = jobs[role].runsOn === 'server';
+      return {
+        role,
+        path,
+        options: [],
+        when: isBackup ? 'before' : 'if-needed',
+        host: `any ${jobs[role].runsOn}`,
+      };
+    });
+  const summaries = [...inOrder, ...others].map(({ role, path, options, when, host }) => ({
+    sections: listSections(role),
+    script: { path, options, when, host },
+  }));
   return sections.map(([guide, title, because]) => {
     const scripts = summaries.filter((summary) => summary.sections.includes(guide));
     return {

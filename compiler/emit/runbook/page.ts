@@ -1,6 +1,7 @@
-// What RUNBOOK.html and the manual's pages have in common.
+// What the HTML pages of a bundle have in common.
 
 import { createHash } from 'node:crypto';
+import { convertMarkdownToHtml } from './markdown.ts';
 
 /**
  * Builds a Content Security Policy that allows only this style sheet, so that injected markup cannot run or load
@@ -16,4 +17,9 @@ export function buildPolicy(style: string): string {
  */
 export function linkToHtmlPages(html: string): string {
   return html.replace(/(<a href="[\w/-]+)\.md(?=[#"])/gu, '$1.html');
+}
+
+export function convertPage(markdown: string): string {
+  const { intro, rest } = convertMarkdownToHtml(markdown);
+  return linkToHtmlPages(intro + rest);
 }

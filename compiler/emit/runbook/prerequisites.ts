@@ -1,7 +1,30 @@
 // What an operator must have, and know, before starting a recovery.
 
+import type { Host } from '../../cluster/hosts.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { code, type Inline, joinSpans, sentence } from './inline.ts';
+
+const dockerRequirements: readonly Inline[] = [
+  ['Docker Engine 20.10 or later, and the Control Plane and Postgres images or their registry'],
+];
+
+const packageRequirements: readonly Inline[] = [
+  sentence`the packages ${code('pgedge-control-plane')}, with its ${code('config.json')}, ${code('pgedge-patroni')} and ${code('pgedge-pgbackrest')}, in the versions of the other hosts`,
+  sentence`on Debian and Ubuntu, for each Postgres version NN, ${code('pgedge-postgresql-NN')} and ${code('pgedge-postgresql-NN-spock50')}. They start a database of their own, which takes port 5432, so run ${code('systemctl disable --now postgresql postgresql@NN-main')}`,
+  sentence`on RHEL and its relatives, for each Postgres version NN, ${code('pgedge-postgresqlNN')}, ${code('pgedge-postgresqlNN-contrib')} and ${code('pgedge-spock50_NN')}, with the EPEL and CRB repositories enabled`,
+];
+
+function describeOpenPorts({ hosts, orchestrator }: Plan['cluster']): Inline {
+  const list = (name: keyof Host['ports']) =>
+    [...new Set(hosts.map(({ ports }) => ports[name]))].sort((a, b) => a - b).join(' or ');
+  const others =
+    orchestrator === 'swarm'
+      ? 'TCP 2377, TCP and UDP 7946, and UDP 4789 for the Swarm; and the port of each database instance'
+      : 'and the Postgres and Patroni ports of each database instance';
+  return [
+    `a firewall that lets the other hosts reach TCP ${list('api')} for the API; on a server, TCP ${list('etcdClient')} and ${list('etcdPeer')} for etcd; ${others}`,
+  ];
+}
 
 /** Lists the software and files that hosts need, except for the tools in the bundle. */
 export function listRequirements({ tools = [], cluster, recovery }: Plan): readonly Inline[] {
@@ -12,11 +35,8 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
     [
       `bash 4.4 or later, ${jq}curl, openssl, tar, gzip, awk, coreutils, iproute2, flock and getent`,
     ],
-    cluster.orchestrator === 'swarm'
-      ? [
-          'Docker Engine 20.10 or later, and the Control Plane and Postgres images or their registry',
-        ]
-      : sentence`the Control Plane package with its ${code('config.json')}, and pgEdge's Postgres, Spock, Patroni and pgBackRest packages`,
+    ...(cluster.orchestrator === 'swarm' ? dockerRequirements : packageRequirements),
+    describeOpenPorts(cluster),
     bundled.has('etcd')
       ? sentence`the bundle's ${code('tools/')} directory (${[...bundled].join(', ')}), on a file system without noexec`
       : sentence`etcd, etcdctl and etcdutl 3.6 in ${code(recovery.toolsDirectory ?? '/usr/local/bin')}, from a 3.6 archive at https://github.com/etcd-io/etcd/releases. Distribution packages are usually older, and the Control Plane cannot read data from 3.7`,
@@ -48,12 +68,12 @@ export function listCaveats({ cluster, recovery }: Plan) {
     {
       applies: recovery.rewriteMembership === 'skip',
       title: 'The trial start of etcd is skipped.',
-      text: 'You will not know whether the restored data starts until script 04.',
+      text: 'You will not know whether the restored data starts until phase 4.',
     },
     {
       applies: recovery.tokenWindow === 0,
       title: 'Old etcd auth tokens are not invalidated.',
-      text: 'Surviving databases and client hosts keep using them and stay read-only: restart them after script 04.',
+      text: 'Surviving databases and client hosts keep using them and stay read-only: restart them after phase 4.',
     },
     {
       applies: recovery.revisionBump === null,
@@ -72,7 +92,7 @@ export function listCaveats({ cluster, recovery }: Plan) {
     },
     {
       applies: restart === 'none',
-      title: 'The verify script restarts only the servers that script 04 has gated.',
+      title: 'The verify script restarts only the servers that phase 4 has gated.',
       text: 'Client hosts may keep using the etcd endpoints from before the incident.',
     },
   ].filter(({ applies }) => applies);

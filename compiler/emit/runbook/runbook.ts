@@ -1,9 +1,16 @@
-// Builds the runbook of a plan, and the README of a bundle that is compiled before an incident.
+// Builds the runbook and the README of a bundle.
 
 import { formatHostState, type Host } from '../../cluster/hosts.ts';
 import { runName } from '../../plan/addresses.ts';
-import type { Plan, Role, Script } from '../../plan/ir.ts';
+import type { Plan, Role } from '../../plan/ir.ts';
+import { jobs } from '../../plan/jobs.ts';
 import { hasDisk } from '../../plan/scripts.ts';
+import {
+  type Command,
+  formatCommand,
+  getFirstRecoveryHost,
+  listCommands,
+} from '../../plan/steps.ts';
 import type { ScriptSummary } from '../parts.ts';
 import { render } from '../render.ts';
 import { backupView } from '../scripts/backup-view.ts';
@@ -17,11 +24,13 @@ export type ScriptSummaries = ReadonlyMap<string, ScriptSummary>;
 /** The values shared by RUNBOOK.md and RUNBOOK.html. */
 export type RunbookView = ReturnType<typeof buildRunbookView>;
 
-type FindScripts = (host: string, ...roles: readonly Role[]) => readonly Script[];
+type FindScripts = (host: string, ...roles: readonly Role[]) => readonly Command[];
 
 export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
-  const { cluster, recovery, quorum, scripts } = plan;
-  const index = new Map(scripts.map((script) => [`${script.role} ${script.subject}`, script]));
+  const { cluster, quorum } = plan;
+  const recovery = { ...plan.recovery, host: getFirstRecoveryHost(plan) };
+  const commands = listCommands(plan);
+  const index = new Map(commands.map((command) => [`${command.role} ${command.target}`, command]));
   const findScripts: FindScripts = (host, ...roles) =>
     roles.flatMap((role) => index.get(`${role} ${host}`) ?? []);
   const servers = cluster.hosts.filter(({ mode }) => mode === 'server');
@@ -36,7 +45,11 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
     unit: servers[0]?.service ?? '',
     summary: [
       [quorum.words],
-      [`Recovery host: ${recovery.host} (${recovery.because})`],
+      [
+        common.isForAnyServer
+          ? `Recovery host: ${recovery.because}`
+          : `Recovery host: ${recovery.host} (${recovery.because})`,
+      ],
       sentence`Restore source: ${describeSource(plan)}`,
     ],
     hosts: cluster.hosts.map((host) => ({
@@ -56,13 +69,16 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
         ? `fewer than ${quorum.threshold}`
         : servers.length - quorum.lost.length,
     },
-    fencedHosts: servers.filter(({ id }) => id !== recovery.host).map(describeFencing),
+    fencedHosts:
+      servers.length === 1
+        ? []
+        : servers.filter(({ id }) => id !== plan.recovery.host).map(describeFencing),
     caveats: listCaveats(plan),
-    logins: groupByLogin(plan, summaries),
+    logins: groupByLogin(plan, commands, summaries),
     removals: cluster.hosts.flatMap(({ id }) => listRemovalScripts(id, findScripts)),
-    first: scripts[0]?.path ?? '',
-    cronTables: common.swarm ? listCronTables(plan, servers, findScripts) : [],
-    backupDirectory: `plan-recovery/${runName(plan)}-1/before`,
+    first: commands[0]?.path ?? '',
+    cronJobs: listCronJobs(plan),
+    backupDirectory: `plan-recovery/${runName(plan, recovery.host)}-1/before`,
     oldServices: isTotalLoss ? [] : servers.map(({ service }) => service),
   };
 }
@@ -72,18 +88,12 @@ export function emitRunbook(view: RunbookView, templates: Templates): string {
   return render(templates.runbook, view);
 }
 
-/** Renders the README.md of a bundle with one plan for each possible recovery host. */
-export function emitChoice(plans: readonly Plan[], templates: Templates): string {
-  const [plan] = plans;
-  if (plan === undefined) throw new Error('no plan to choose from');
-  return render(templates.choice, {
+export function emitReadme(plan: Plan, templates: Templates): string {
+  return render(templates.readme, {
     ...buildCommonView(plan),
+    recovery: plan.recovery.host,
     threshold: plan.quorum.threshold,
     servers: plan.quorum.servers.length,
-    candidates: plans.map(({ recovery: { host }, cluster }) => ({
-      host,
-      address: cluster.hosts.find(({ id }) => id === host)?.addresses[0] ?? '',
-    })),
   });
 }
 
@@ -91,6 +101,7 @@ function buildCommonView(plan: Plan) {
   const { name, notes, orchestrator, before } = plan.cluster;
   return {
     cluster: name,
+    isForAnyServer: plan.recovery.host === null,
     compiler: plan.compiler,
     notes: splitNotes(notes),
     swarm: orchestrator === 'swarm',
@@ -151,27 +162,22 @@ function describeFencing({ id, addresses, state, zone }: Host): string {
 
 function listRemovalScripts(id: string, findScripts: FindScripts) {
   const listPaths = (fallback: string, ...roles: readonly Role[]): Inline => {
-    const paths = findScripts(id, ...roles).map(({ path }) => code(path));
+    const paths = findScripts(id, ...roles).map((command) => code(formatCommand(command)));
     return paths.length === 0 ? [fallback] : joinSpans(paths, ', then ');
   };
-  return findScripts(id, 'remove').map(({ path }) => ({
+  return findScripts(id, 'remove').map((command) => ({
     id,
-    remove: path,
+    remove: formatCommand(command),
     join: listPaths('add it as a new host', 'join', 'client-clear', 'client-join'),
-    reAdd: listPaths('update the database specs', 're-add'),
   }));
 }
 
-/** Builds a crontab for each server, because each server runs backup scripts of its own. */
-function listCronTables(plan: Plan, servers: readonly Host[], findScripts: FindScripts) {
+function listCronJobs(plan: Plan) {
   const { cron } = backupView(plan).backup;
-  const listJobs = (host: string) =>
-    (['snapshot', 'rehearse'] as const).flatMap((role) =>
-      findScripts(host, role).map(({ path }) => ({ role, path, schedule: cron[role] })),
-    );
-  return servers
-    .map(({ id }) => ({ host: id, jobs: listJobs(id) }))
-    .filter(({ jobs }) => jobs.length > 0);
+  return (['snapshot', 'rehearse'] as const).map((role) => ({
+    path: jobs[role].file,
+    schedule: cron[role],
+  }));
 }
 
 /**
@@ -181,23 +187,24 @@ function listCronTables(plan: Plan, servers: readonly Host[], findScripts: FindS
 const pointsOfNoReturn: ReadonlySet<Role> = new Set(['prepare', 'start', 'remove']);
 
 /** Groups consecutive scripts that run on the same host, so that each group is one SSH session. */
-function groupByLogin(plan: Plan, summaries: ScriptSummaries) {
-  const { scripts, cluster, recovery } = plan;
+function groupByLogin(plan: Plan, commands: readonly Command[], summaries: ScriptSummaries) {
+  const { cluster } = plan;
   const hosts = new Map(cluster.hosts.map((host) => [host.id, host]));
-  const groups: { id: string; scripts: Script[] }[] = [];
-  for (const script of scripts.filter(({ when }) => when === 'always')) {
+  const groups: { id: string; scripts: Command[] }[] = [];
+  for (const script of commands.filter(({ when }) => when === 'always')) {
     if (groups.at(-1)?.id !== script.host) groups.push({ id: script.host, scripts: [] });
     groups.at(-1)?.scripts.push(script);
   }
   return groups.map(({ id, scripts: group }) => ({
     host: id,
     address: hosts.get(id)?.addresses[0] ?? '',
-    preparation: id === recovery.host ? '' : describePreparation(hosts.get(id)?.state ?? null),
-    scripts: group.map(({ path, role }) => {
+    preparation:
+      id === getFirstRecoveryHost(plan) ? '' : describePreparation(hosts.get(id)?.state ?? null),
+    scripts: group.map(({ path, options, role }) => {
       const summary = summaries.get(path);
       if (summary === undefined) throw new Error(`no summary of ${path}`);
       return {
-        path,
+        command: formatCommand({ path, options }),
         title: [summary.title],
         irreversible: summary.lasting && pointsOfNoReturn.has(role) ? [summary.lasting] : [],
         duration: estimateDuration(role, plan),

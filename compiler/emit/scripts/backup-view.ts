@@ -1,5 +1,6 @@
 // The backup schedule, as the scripts in before/ and the runbook need it.
 
+import { selectBackupTargets } from '../../plan/backup-targets.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { pluralize } from '../../text/pluralize.ts';
 
@@ -8,15 +9,18 @@ export function backupView({ cluster: { before, api } }: Plan) {
   const backupHour = hourly ? '*' : formatHour(before.hour);
   const rehearsalHour = formatHour(before.hour + 1);
   const apiFiles = api.scheme === 'https' ? [api.caCert, api.clientCert, api.clientKey] : [];
-  const rsync = toDirectory(before.rsync);
-  const rclone = toDirectory(before.rclone);
+  const selected = selectBackupTargets(before);
+  const rsync = toDirectory(selected.rsync);
+  const rclone = toDirectory(selected.rclone);
   return {
     backup: {
       period: hourly ? 'hour' : 'day',
       when: hourly ? 'Every hour' : `Daily at ${backupHour}:00`,
       reach: pluralize(before.keep, hourly ? 'hour' : 'day'),
+      reachInHours: before.keep * (hourly ? 1 : 24),
       rehearsalTime: `${rehearsalHour}:30`,
-      offHost: [before.rsync, before.rclone].filter((target) => target !== null).join(' and '),
+      offHost: [selected.rsync, selected.rclone].filter((target) => target !== null).join(' and '),
+      withheld: selected.withheld,
       rsync,
       rclone,
       targets: [

@@ -1,43 +1,34 @@
 // The constants that bash functions read. A script declares only those that it uses.
 
-import { posix } from 'node:path';
 import type { Host } from '../../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
 import { digestFamily } from '../../plan/identity.ts';
-import type { Plan, Script } from '../../plan/ir.ts';
-import { getPrintedTitle } from '../../plan/parts.ts';
+import type { Plan } from '../../plan/ir.ts';
+import { getScriptPath } from '../../plan/jobs.ts';
 import { hasDisk } from '../../plan/scripts.ts';
+import { listRecoveryHosts } from '../../plan/steps.ts';
+import type { Constants } from '../changes/scope.ts';
+import { valuesMarker } from '../parts.ts';
 import { sh } from '../templates.ts';
-import type { ScriptView } from './view.ts';
 
-/** A string, an array or an associative array. */
-type Value = string | readonly string[] | ReadonlyMap<string, string>;
-export type Constants = Readonly<Record<string, Value>>;
+type Value = Constants[string];
 
 /** Enough to save, restore or defragment etcd's 8 GiB quota at 2.5 MB/s. */
 const transferSeconds = 3600;
 
-/** The constants that are the same on every host. */
-export function getPlanConstants(plan: Plan): Constants {
+/** The constants that name no host but the possible recovery hosts. */
+export function getClusterConstants(plan: Plan): Constants {
   const { cluster, recovery } = plan;
-  const { hosts, api } = cluster;
-  const servers = hosts.filter(({ mode }) => mode === 'server');
-  const recoveryHost = hosts.find(({ id }) => id === recovery.host) as Host;
-  const mapHosts = (among: readonly Host[], getValue: (host: Host) => string) =>
-    new Map(among.map((host) => [host.id, getValue(host)]));
   const deadlines = Object.entries({ ...recovery.deadlines, transfer: transferSeconds });
   const { owner } = recovery;
   return {
     CLUSTER: cluster.name,
-    PLAN: runName(plan),
+    RUN_DIGEST: plan.runDigest.slice(0, 12),
     PLAN_FAMILY: digestFamily(plan),
-    RECOVERY_HOST: recoveryHost.id,
-    RECOVERY_API: apiUrl(api, recoveryHost),
-    RECOVERY_ETCD: clientUrl(recoveryHost),
-    RECOVERY_MANAGER: swarmAddress(recoveryHost),
+    RECOVERY_HOSTS: listRecoveryHosts(plan),
     OTHER_BUNDLE_ADVICE:
-      recovery.chosen === 'each'
-        ? 'with its bundle, the directory named after it'
+      recovery.host === null
+        ? 'with its scripts (run bash recover.sh there)'
         : 'with its bundle (to compile one, declare it "alive" and set recovery.host to it)',
     LOOPBACK_ETCD: 'https://127.0.0.1:32379',
     DOCKER_SOCKET: cluster.dockerSocket ?? '',
@@ -48,22 +39,7 @@ export function getPlanConstants(plan: Plan): Constants {
     ...Object.fromEntries(
       deadlines.map(([name, seconds]) => [`DEADLINE_${name.toUpperCase()}`, String(seconds)]),
     ),
-    API_TLS: apiTls(api),
-    HOSTS: hosts.map(({ id }) => id),
-    SERVERS: servers.map(({ id }) => id),
-    CLIENTS: hosts.filter(({ mode }) => mode === 'client').map(({ id }) => id),
-    DESTROYED_HOSTS: hosts
-      .filter((host) => host !== recoveryHost && !hasDisk(host))
-      .map(({ id }) => id)
-      .join(','),
-    SERVER_ADDRESSES: servers.map(({ addresses }) => addresses[0]),
-    ADDRESSES_OF: mapHosts(hosts, ({ addresses }) => addresses.join(' ')),
-    API_URL_OF: mapHosts(hosts, (host) => apiUrl(api, host)),
-    CLIENT_URL_OF: mapHosts(servers, clientUrl),
-    PEER_URL_OF: mapHosts(hosts, peerUrl),
-    SERVICE_OF: mapHosts(hosts, ({ service }) => service),
-    DATA_DIR_OF: mapHosts(hosts, ({ dataDirectory }) => dataDirectory),
-    MACHINE_ID_OF: mapHosts(hosts, ({ machineId }) => machineId ?? ''),
+    API_TLS: apiTls(cluster.api),
     // In the format of sha256sum.
     BUNDLED_TOOLS: (plan.tools ?? []).map(
       ({ sha256, architecture, name }) => `${sha256}  ${architecture}/${name}`,
@@ -71,54 +47,97 @@ export function getPlanConstants(plan: Plan): Constants {
   };
 }
 
-export function getScriptConstants({ cluster }: Plan, script: Script, view: ScriptView): Constants {
-  const { host, subject, recovery } = view;
-  const stackPrefix = `${cluster.stack}_`;
-  const locate = (path: string) => posix.relative(posix.dirname(`/${script.path}`), `/${path}`);
+/** The lists and tables of the hosts that a script knows. */
+export function getHostTables(
+  { cluster: { api }, recovery }: Plan,
+  hosts: readonly Host[],
+): Constants {
+  const servers = hosts.filter(({ mode }) => mode === 'server');
+  const others = hosts.filter(({ id }) => id !== recovery.host);
+  const mapHosts = (among: readonly Host[], getValue: (host: Host) => string | null) =>
+    new Map(
+      among.flatMap((host) =>
+        getValue(host) === null ? [] : [[host.id, getValue(host) ?? ''] as const],
+      ),
+    );
   return {
-    PART: getPrintedTitle(script.role, view.repairsRows),
-    HOST: host.id,
-    ADDRESS: host.address,
-    MACHINE_ID: host.machineId ?? '',
-    DATA_DIR: host.data,
-    SERVICE: host.service,
-    STACK_PATH: cluster.stackFile ?? `${host.data}/plan-recovery/stack.yaml`,
-    STACK_SERVICE: host.service.startsWith(stackPrefix)
-      ? host.service.slice(stackPrefix.length)
-      : host.service,
-    API_URL: host.api,
-    CLIENT_URL: host.client,
-    PEER_URL: host.peer,
-    OTHER_SERVERS: view.servers.map(({ id }) => id).filter((id) => id !== host.id),
-    PREPARE_SCRIPT: view.prepare,
-    PREVIOUS_SCRIPT: view.after,
-    UNDO_SCRIPT: view.undo,
-    PROMOTE_SCRIPT: locate(view.promote),
-    REPAIR_SCRIPT: locate(view.repair),
-    // plan.json still says "resume writes", because changing its text would change its digest. Writes no longer have to
-    // be paused, so those words are dropped.
-    NEXT: script.next.replace(/^resume writes, and /u, ''),
-    REJOIN_ADVICE:
-      subject.id === recovery.id || script.role === 'remove'
-        ? `restore the credentials of ${host.id} from a backup archive`
-        : `run on ${recovery.id}: bash recover.sh --replace ${subject.id}; then on ${subject.id}: bash recover.sh`,
+    HOSTS: listIds(hosts),
+    SERVERS: listIds(servers),
+    CLIENTS: listIds(hosts.filter(({ mode }) => mode === 'client')),
+    DESTROYED_HOSTS: listIds(others.filter((host) => !hasDisk(host))).join(),
+    REJOINING_HOSTS: listIds(
+      others.filter(
+        (host) => recovery.rejoin === 'guide' && host.mode === 'server' && hasDisk(host),
+      ),
+    ).join(),
+    SERVER_ADDRESSES: servers.map(({ addresses }) => addresses[0]),
+    ADDRESSES_OF: mapHosts(hosts, ({ addresses }) => addresses.join(' ')),
+    API_URL_OF: mapHosts(hosts, (host) => apiUrl(api, host)),
+    CLIENT_URL_OF: mapHosts(servers, clientUrl),
+    PEER_URL_OF: mapHosts(hosts, peerUrl),
+    SERVICE_OF: mapHosts(hosts, ({ service }) => service),
+    DATA_DIR_OF: mapHosts(hosts, ({ dataDirectory }) => dataDirectory),
+    MACHINE_ID_OF: mapHosts(hosts, ({ machineId }) => machineId),
   };
 }
 
-/** The bash declarations of the constants that are used. */
+/** The values of a script in a host's folder. A shared script sets the same variables in select_local_host. */
+export function getHostConstants({ cluster, quorum }: Plan, host: Host): Constants {
+  const stackPrefix = `${cluster.stack}_`;
+  return {
+    HOST: host.id,
+    ADDRESS: host.addresses[0],
+    MACHINE_ID: host.machineId ?? '',
+    DATA_DIR: host.dataDirectory,
+    SERVICE: host.service,
+    STACK_PATH: cluster.stackFile ?? `${host.dataDirectory}/plan-recovery/stack.yaml`,
+    STACK_SERVICE: host.service.startsWith(stackPrefix)
+      ? host.service.slice(stackPrefix.length)
+      : host.service,
+    API_URL: apiUrl(cluster.api, host),
+    CLIENT_URL: clientUrl(host),
+    PEER_URL: peerUrl(host),
+    OTHER_SERVERS: quorum.servers.filter((id) => id !== host.id),
+  };
+}
+
+/** The values of a script whose own host is the recovery host. Other scripts set those that they need in use_recovery_host. */
+export function getRecoveryConstants(plan: Plan, host: Host): Constants {
+  const listTargets = (role: string) =>
+    plan.steps.flatMap((step) =>
+      step.role === role && step.when === 'always' && step.target !== host.id
+        ? (step.target ?? [])
+        : [],
+    );
+  return {
+    PLAN: runName(plan, host.id),
+    RECOVERY_HOST: host.id,
+    RECOVERY_API: apiUrl(plan.cluster.api, host),
+    RECOVERY_ETCD: clientUrl(host),
+    RECOVERY_MANAGER: swarmAddress(host),
+    RETURNING_SERVERS: listTargets('reattach'),
+    PLANNED_REMOVALS: listTargets('remove').join(),
+    PREPARE_SCRIPT: getScriptPath('prepare', host.id),
+    REJOIN_ADVICE: `restore the credentials of ${host.id} from a backup archive`,
+  };
+}
+
+const listIds = (hosts: readonly Host[]) => hosts.map(({ id }) => id);
+
+/** The block of values: the bash declarations of the constants that are used. */
 export function declareConstants(constants: Constants, used: ReadonlySet<string>): string {
-  return Object.entries(constants)
+  const declarations = Object.entries(constants)
     .filter(([name]) => used.has(name))
-    .map(([name, value]) => declareConstant(name, value))
-    .join('\n');
+    .map(([name, value]) => declareConstant(name, value));
+  return [valuesMarker, ...declarations].join('\n');
 }
 
 /**
  * Chooses `readonly`, except for the values that a script can change: set_host_address rewrites the addresses of a host that
- * has moved, use_plan_id_of_current_recovery changes PLAN, and an option can change the text of IRREVERSIBLE.
+ * has moved, use_plan_id_of_current_recovery changes PLAN, and options can change the two texts.
  */
 function getKeyword(name: string): string {
-  return /^(?:ADDRESS(?:ES_OF)?|PLAN|NEXT|IRREVERSIBLE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
+  return /^(?:ADDRESS(?:ES_OF)?|PLAN|IRREVERSIBLE|REJOIN_ADVICE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
     name,
   )
     ? 'declare'
@@ -142,5 +161,7 @@ function declareArray(name: string, value: Exclude<Value, string>): string {
       : ['-a', value.map(sh)];
   const head = `${getKeyword(name)} ${flag} ${name}`;
   const oneLine = `${head}=(${items.join(' ')})`;
-  return oneLine.length <= 120 ? oneLine : `${head}=(\n  ${items.join('\n  ')}\n)`;
+  // A table has one line for each host, so that a diff shows only the hosts that have changed.
+  const isShort = flag === '-A' ? items.length === 0 : oneLine.length <= 120;
+  return isShort ? oneLine : `${head}=(\n  ${items.join('\n  ')}\n)`;
 }

@@ -2,17 +2,18 @@
 
 import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
+import { memoize } from '../../text/memoize.ts';
 import { type ChangingFunctions, findChangingFunctions } from '../changes/collect.ts';
+import type { Constants } from '../changes/scope.ts';
 import { formatContents, parseHeadedFunctions } from '../headings.ts';
-import { memoize } from '../memoize.ts';
 import { joinFunctions } from '../parts.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
-import { type Constants, declareConstants, getPlanConstants } from './constants.ts';
-import { getOptionSyntax } from './header.ts';
+import { declareConstants, getClusterConstants, getHostTables } from './constants.ts';
+import { formatOptions, getOptionSyntax, type Option } from './option.ts';
 import { arrangeChapters } from './order.ts';
 import { describeOwnership } from './ownership.ts';
-import { createViewBuilder } from './view.ts';
+import { buildPlanView } from './view.ts';
 
 interface Dependencies {
   /** The text of the library functions. */
@@ -32,8 +33,8 @@ const parseLibrary = memoize(parseHeadedFunctions);
 const librarySeparator = '\0';
 
 /**
- * Caches the result for each library and source. With their values masked, the thousands of scripts in a large bundle
- * have only a few distinct sources.
+ * Caches the result for each library and source. With their values masked, the templates have only a few
+ * distinct sources.
  */
 const resolverFor = memoize((librarySource) => {
   const library = librarySource.split(librarySeparator).flatMap(parseLibrary);
@@ -44,7 +45,8 @@ const resolverFor = memoize((librarySource) => {
       library.map(({ definition }) => definition).filter(({ name }) => !own.has(name)),
       references.words,
     );
-    const headed = library.filter(({ definition }) => reached.includes(definition));
+    const isReached = new Set(reached);
+    const headed = library.filter(({ definition }) => isReached.has(definition));
     const completeHeading = memoize((subject) => {
       const functions = headed.flatMap((each) => (each.subject === subject ? each.definition : []));
       return [subject, ...describeOwnership(functions)].join('\n');
@@ -85,22 +87,31 @@ export function resolveDependencies(library: string, template: string, view: obj
 
 /**
  * Renders a script that has no runtime and runs on any host, such as recover.sh. The template places
- * `{{preamble}}`, `{{constants}}` and `{{functions}}`, and may place `{{contents}}`. It declares its options in its header.
+ * `{{preamble}}`, `{{constants}}` and `{{functions}}`, and may place `{{contents}}` and `{{options}}`.
  */
 export function renderStandalone(
   plan: Plan,
   templates: Templates,
   template: string,
+  options: readonly Option[],
   extra: { readonly view?: object; readonly constants?: Constants; readonly library?: string } = {},
 ): string {
-  const { planView } = createViewBuilder(plan);
+  const planView = buildPlanView(plan);
   const preamble = render(templates.preamble, planView).trimEnd();
-  const view = { ...planView, ...extra.view, preamble, constants: '', contents: '', functions: '' };
+  const sections = {
+    preamble,
+    options: formatOptions(options),
+    constants: '',
+    contents: '',
+    functions: '',
+  };
+  const view = { ...planView, ...sections, ...extra.view };
   const library = `${templates.library[plan.cluster.orchestrator]}${librarySeparator}${extra.library ?? ''}`;
   const { functions, contents, variables } = resolveDependencies(library, template, view);
   const constants = {
-    ...getPlanConstants(plan),
-    OPTION_SYNTAX: getOptionSyntax(render(template, view)),
+    ...getClusterConstants(plan),
+    ...getHostTables(plan, plan.cluster.hosts),
+    OPTION_SYNTAX: getOptionSyntax(options),
     ...extra.constants,
   };
   return render(template, {

@@ -22,7 +22,11 @@ export function arrangeChapters(
   const expected = listExpectedConditions(source);
   const follow = (start: string) => followUsualPath(start, functions, expected);
   const [applied, checked] = [follow('apply'), follow('preflight')];
-  const usual = new Set([...checked, ...follow(removeFunctions(source, own))]);
+  const usual = new Set([
+    ...checked,
+    ...follow('present_plan'),
+    ...follow(removeFunctions(source, own)),
+  ]);
 
   const isHelper = ({ subject }: ScriptFunction) =>
     readSubjectHeading(subject).number === baseSubject;

@@ -1,31 +1,40 @@
 // Lists the global variables that a subject's functions set, and the stored state that they refer to. The subject's
 // heading shows both lists.
 
-import type { BashFunction } from '../../bash/functions.ts';
+import { type BashFunction, getOutline } from '../../bash/functions.ts';
 import { flatten, type Outline } from '../../bash/syntax.ts';
+import { memoize } from '../../text/memoize.ts';
 
 type Command = Extract<Outline, { kind: 'command' }>;
 
 /** The comment lines that follow the introduction of a subject with these functions. */
 export function describeOwnership(functions: readonly BashFunction[]): readonly string[] {
-  const code = functions.map(({ text }) => text.replace(/^\s*#.*$/gmu, '')).join('\n');
-  const find = (pattern: RegExp) => code.match(pattern) ?? [];
+  const owned = functions.map(({ text }) => listOwned(text));
+  const list = (label: string, kind: keyof (typeof owned)[number]) =>
+    formatList(
+      label,
+      owned.flatMap((each) => each[kind]),
+    );
   const lines = [
-    ...formatList('Sets:', functions.flatMap(listAssignedGlobals)),
-    ...formatList(
-      'State in $RUN_DIR:',
-      find(/(?<=\{RUN_DIR(?::\?)?\}\/|_marker ["']?)[a-z][\w.-]*\w/gu),
-    ),
-    ...formatList(
-      'State in plan-recovery/, on disk or in etcd:',
-      find(/(?<=plan-recovery\/)[a-z][\w.-]*\w/gu),
-    ),
+    ...list('Sets:', 'globals'),
+    ...list('State in $RUN_DIR:', 'runState'),
+    ...list('State in plan-recovery/, on disk or in etcd:', 'sharedState'),
   ];
   return lines.length === 0 ? [] : ['#', ...lines];
 }
 
-function listAssignedGlobals({ outline }: BashFunction): readonly string[] {
-  const commands = flatten([outline]).filter((node) => node.kind === 'command');
+const listOwned = memoize((definition) => {
+  const code = definition.replace(/^\s*#.*$/gmu, '');
+  const find = (pattern: RegExp): readonly string[] => code.match(pattern) ?? [];
+  return {
+    globals: listAssignedGlobals(definition),
+    runState: find(/(?<=\{RUN_DIR(?::\?)?\}\/|_marker ["']?)[a-z][\w.-]*\w/gu),
+    sharedState: find(/(?<=plan-recovery\/)[a-z][\w.-]*\w/gu),
+  };
+});
+
+function listAssignedGlobals(code: string): readonly string[] {
+  const commands = flatten(getOutline(code)).filter((node) => node.kind === 'command');
   const isLocal = ({ words }: Command) => words[0]?.text === 'local';
   const locals = new Set(commands.filter(isLocal).flatMap(listAssignedNames));
   return commands

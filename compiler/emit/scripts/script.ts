@@ -1,14 +1,28 @@
 // Emits the scripts of a plan as standalone bash. The same plan gives the same bytes.
 
-import type { Plan, Script } from '../../plan/ir.ts';
+import type { Host } from '../../cluster/hosts.ts';
+import type { Plan, Role, Script } from '../../plan/ir.ts';
+import { getScriptPath, type Job, jobs } from '../../plan/jobs.ts';
+import { getPrintedTitle } from '../../plan/parts.ts';
+import { memoize } from '../../text/memoize.ts';
 import { collectChanges } from '../changes/collect.ts';
-import { describeIrreversible, formatChangeList } from '../changes/list.ts';
+import { describeIrreversible, formatChangeList, formatChangeTable } from '../changes/list.ts';
+import type { Constants } from '../changes/scope.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
-import { declareConstants, getPlanConstants, getScriptConstants } from './constants.ts';
-import { getOptionSyntax, splitTemplate } from './header.ts';
+import {
+  declareConstants,
+  getClusterConstants,
+  getHostConstants,
+  getHostTables,
+  getRecoveryConstants,
+} from './constants.ts';
+import { splitTemplate } from './header.ts';
+import { listIrreversibleEffects } from './irreversible.ts';
+import { apply, commonOptions, listJobOptions, planFlags } from './job-options.ts';
 import { resolveDependencies } from './link.ts';
-import { createViewBuilder } from './view.ts';
+import { formatOptions, getOptionSyntax } from './option.ts';
+import { buildPlanView } from './view.ts';
 
 /** A file of the bundle. `mode` is octal, such as 0o755. */
 export interface EmittedFile {
@@ -17,52 +31,114 @@ export interface EmittedFile {
   readonly text: string;
 }
 
-/** A script is its template, the functions and constants that it reaches, and the runtime. */
-export function createScriptEmitter(
-  plan: Plan,
-  templates: Templates,
-): (script: Script) => EmittedFile {
-  const { planView, viewOf } = createViewBuilder(plan);
-  const { runtime } = templates;
-  const library = templates.library[plan.cluster.orchestrator];
-  const planConstants = getPlanConstants(plan);
-  const preamble = render(templates.preamble, planView).trimEnd();
-  const commonOptions = getOptionSyntax(templates.script);
+export type ScriptEmitter = ReturnType<typeof createScriptEmitter>;
 
-  return (script) => {
-    const view = viewOf(script);
-    const template = templates.scripts[script.role];
-    const { functions, contents, variables, changing } = resolveDependencies(
+/** A script is its template, the functions and constants that it reaches, and the runtime. */
+export function createScriptEmitter(plan: Plan, templates: Templates) {
+  const getRuntime = (role: string) => templates.runtimes[role === 'check' ? 'check' : 'apply'];
+  const view = buildPlanView(plan);
+  const library = templates.library[plan.cluster.orchestrator];
+  const preamble = render(templates.preamble, view).trimEnd();
+  const optionsOf = listJobOptions(view);
+  const irreversibleOf = listIrreversibleEffects(view);
+  const hosts = new Map(plan.cluster.hosts.map((host) => [host.id, host]));
+  const servers = plan.cluster.hosts.filter(({ mode }) => mode === 'server');
+  const clusterConstants = getClusterConstants(plan);
+  const allHosts = getHostTables(plan, plan.cluster.hosts);
+
+  /** Only a template's header may name the host, so each job is linked once. */
+  const link = memoize((role) =>
+    resolveDependencies(
       library,
-      template,
-      view,
-      runtime,
-    );
-    const rendered = render(template, view);
-    const parts = splitTemplate(rendered);
-    const constants = {
-      ...getScriptConstants(plan, script, view),
-      ...planConstants,
-      OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
+      templates.scripts[role as Role],
+      { ...view, host: { id: 'HOST' } },
+      getRuntime(role),
+    ),
+  );
+
+  function getConstants({ path, role, host: id }: Script): Constants {
+    const host = hosts.get(id ?? '');
+    return {
+      SCRIPT: path,
+      JOB: role,
+      PART: getPrintedTitle(role, view.repairsRows),
+      NEXT: describeNext(role, id ?? ''),
+      ...(host && getHostConstants(plan, host)),
+      ...(host && jobs[role].runsOn === 'recovery host' && getRecoveryConstants(plan, host)),
+      ...clusterConstants,
+      // A client host's scripts name no other client host, so that a bundle grows linearly.
+      ...(host?.mode === 'client' ? getHostTables(plan, [...servers, host]) : allHosts),
     };
+  }
+
+  function emit(script: Script): EmittedFile {
+    const { path, role } = script;
+    const host = hosts.get(script.host ?? '');
+    const { functions, contents, variables, changing } = link(role);
+    const rendered = render(templates.scripts[role], { ...view, host: { id: script.host } });
+    const parts = splitTemplate(rendered);
+    const constants = getConstants(script);
     const changes = collectChanges({ main: parts.main, library: changing, constants });
-    // If the template has no "Cannot be undone:" line of its own, generate one from the declared changes, so that an
-    // irreversible change always gets a warning.
-    const warning = parts.irreversible === '' ? describeIrreversible(changes) : '';
+    const irreversible = irreversibleOf[role] ?? describeIrreversible(changes);
+    const isReadOnly = role === 'check';
+    const options = [...(isReadOnly ? [] : [apply]), ...optionsOf[role], ...commonOptions];
+    const declared = {
+      OPTION_SYNTAX: getOptionSyntax(options),
+      PLAN_FLAGS: planFlags,
+      CHANGES: formatChangeTable(changes),
+      IRREVERSIBLE: irreversible,
+    };
     const text = render(templates.script, {
       ...view,
       ...parts,
-      warning,
+      script: path,
+      where: describePlace(jobs[role], host),
+      dataDirectory: host?.dataDirectory ?? "the host's data directory",
+      irreversible,
+      options: formatOptions(options),
       changes: formatChangeList(changes),
       preamble,
-      constants: declareConstants(
-        { ...constants, IRREVERSIBLE: parts.irreversible || warning },
-        variables,
-      ),
+      constants: declareConstants({ ...constants, ...declared }, variables),
       contents,
       functions,
-      runtime,
+      runtime: getRuntime(role),
+      isReadOnly,
     });
-    return { path: script.path, mode: 0o755, text };
+    return { path, mode: 0o755, text };
+  }
+
+  /** The changes of a job on any host. They have variables in place of the values of hosts. */
+  function listChanges(role: Role) {
+    const { main } = splitTemplate(
+      render(templates.scripts[role], { ...view, host: { id: 'HOST' } }),
+    );
+    return collectChanges({ main, library: link(role).changing, constants: clusterConstants });
+  }
+
+  return { emit, getConstants, listChanges };
+}
+
+function describePlace({ runsOn }: Job, host: Host | undefined): string {
+  if (host === undefined) return runsOn === 'recovery host' ? 'the recovery host' : `any ${runsOn}`;
+  const name = `${host.id} (${host.addresses[0]})`;
+  return runsOn === 'recovery host' ? `${name}, if that is the recovery host` : name;
+}
+
+/** What a script prints as its last line. */
+function describeNext(role: Role, host: string): string {
+  const advice: Partial<Readonly<Record<Role, string>>> = {
+    prepare: getScriptPath('restore', host),
+    restore: getScriptPath('rewrite', host),
+    rewrite: getScriptPath('start', host),
+    verify:
+      'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
+    're-add': 'run bash recover.sh to verify again',
+    'verify-databases': 'on the recovery host, name these databases with --skip-verification',
+    'client-swarm': 'run bash recover.sh on the recovery host',
+    snapshot: 'keep a copy of the backup outside this cluster',
+    rehearse: 'nothing',
+    'install-timer': 'do the same on every other server; systemctl list-timers shows the schedule',
+    undo: 'start the old cluster, or start a new recovery with bash recover.sh',
   };
+  return advice[role] ?? 'continue with bash recover.sh';
 }

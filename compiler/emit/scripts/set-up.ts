@@ -1,14 +1,24 @@
-// Emits set-up.sh, the one command that prepares a server. It is the same in every directory of a bundle.
+// Emits the scripts that prepare a machine.
 
 import type { Plan } from '../../plan/ir.ts';
 import type { Templates } from '../templates.ts';
 import { renderStandalone } from './link.ts';
+import type { Option } from './option.ts';
 import type { EmittedFile } from './script.ts';
+import { listSetUpOptions, saveImagesOptions, serveImagesOptions } from './utility-options.ts';
 
-export function emitSetUp(plan: Plan, templates: Templates): EmittedFile {
-  return {
-    path: 'set-up.sh',
+export function emitSetUp(plan: Plan, templates: Templates): readonly EmittedFile[] {
+  const swarm = plan.cluster.orchestrator === 'swarm';
+  const emit = (path: string, template: string, options: readonly Option[]) => ({
+    path,
     mode: 0o755,
-    text: renderStandalone(plan, templates, templates.setUp),
-  };
+    text: renderStandalone(plan, templates, template, options),
+  });
+  const setUp = emit('set-up.sh', templates.setUp, listSetUpOptions(swarm));
+  if (!swarm) return [setUp];
+  return [
+    setUp,
+    emit('save-images.sh', templates.saveImages, saveImagesOptions),
+    emit('serve-images.sh', templates.serveImages, serveImagesOptions),
+  ];
 }

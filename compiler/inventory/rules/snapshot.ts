@@ -109,21 +109,22 @@ function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnos
 const targetForms = { rsync: 'USER@HOST:DIRECTORY', rclone: 'REMOTE:PATH' } as const;
 
 /** Any other absolute path may be a mounted share, which only the host can tell. */
-function checkBackupTargets({ before, hosts }: Draft, report: Reporter): readonly Diagnostic[] {
+function isLocalTarget({ hosts }: Draft, target: string): boolean {
   const localDirectories = [
     '/tmp',
     '/var/tmp',
     ...hosts.flatMap((host) => host.dataDirectory ?? []),
   ];
-  const isLocal = (target: string) => {
-    if (target.startsWith('/')) {
-      return localDirectories.some((directory) => isInside(tidyDirectory(target), directory));
-    }
-    return getRemote(target) === null;
-  };
+  if (target.startsWith('/')) {
+    return localDirectories.some((directory) => isInside(tidyDirectory(target), directory));
+  }
+  return getRemote(target) === null;
+}
+
+function checkBackupTargets(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return (['rsync', 'rclone'] as const).flatMap((tool) => {
-    const target = before[tool];
-    if (typeof target !== 'string' || !isLocal(target)) return [];
+    const target = draft.before[tool];
+    if (typeof target !== 'string' || !isLocalTarget(draft, target)) return [];
     return report('INV059', ['before', tool], {
       what: `before.${tool} is ${target}, which is a directory on the server itself`,
       why: 'The copies would be lost together with the server.',
@@ -146,15 +147,18 @@ function checkBackupUrls({ before }: Draft, report: Reporter): readonly Diagnost
   });
 }
 
-function checkBackupEncryption({ before }: Draft, report: Reporter): readonly Diagnostic[] {
-  if (before.recipients?.length !== 0) return [];
+/** An empty list of recipients is no choice: it is the default, and the example inventory has it. */
+function checkBackupEncryption(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const { before } = draft;
+  if (before.recipients?.length !== 0 || before.allowUnencrypted === true) return [];
   return (['rsync', 'rclone'] as const)
     .filter((tool) => typeof before[tool] === 'string')
     .map((tool) =>
       report('INV058', ['before', tool], {
-        what: `backups are copied to ${before[tool]} unencrypted`,
+        what: `backups would be copied to ${before[tool]} unencrypted`,
         why: 'They contain the cluster CA key and the credentials stored in etcd.',
-        remedy: 'Run "age-keygen -o KEYFILE" and add the public key to before.recipients.',
+        remedy:
+          'Run "age-keygen -o KEYFILE" and add the public key to before.recipients. To send them unencrypted, set before.allowUnencrypted to true.',
       }),
     );
 }

@@ -38,10 +38,15 @@ function checkZoneRisks(draft: Draft, report: Reporter): readonly Diagnostic[] {
   if (hosts.length < draft.hosts.length || rsync === undefined || rclone === undefined) return [];
   // Advice on the design would distract during an incident, but a missing zone changes what --lost means.
   const isIncident = assessQuorum({ hosts }).verdict === 'lost';
-  return listZoneRisks({ hosts, before: { rsync, rclone } })
+  return listZoneRisks({ hosts, before: { rsync, rclone } }, draft.recovery.acceptZoneLoss)
     .filter(({ code }) => !isIncident || code === 'INV068')
     .map(({ code, host, ...words }) => {
       const index = hosts.findIndex(({ id }) => id === host);
-      return report(code, ['hosts', index, code === 'INV068' ? 'id' : 'zone'], words);
+      const acceptance =
+        code === 'INV069' ? ' To accept the risk, list the zone in recovery.acceptZoneLoss.' : '';
+      return report(code, ['hosts', index, code === 'INV068' ? 'id' : 'zone'], {
+        ...words,
+        remedy: words.remedy + acceptance,
+      });
     });
 }

@@ -22,19 +22,21 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
     PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
-    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+# ---- values
 readonly CLUSTER='acme'
 readonly -a ENDPOINTS=( # host, mode, service, address, API URL, etcd client URL, etcd peer URL, data directory
   'host-1 server control-plane_host-1 192.168.104.1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380 /data/pgedge/control-plane'
   'host-2 server control-plane_host-2 192.168.104.2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380 /data/pgedge/control-plane'
   'host-3 server control-plane_host-3 192.168.104.3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380 /data/pgedge/control-plane'
 )
+
 readonly HOUR=3600 DAY=86400
 readonly BACKUP_MAX_AGE=$((48 * HOUR))
 readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
@@ -43,7 +45,7 @@ readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
 # time.
 main() {
   case "$*" in
-    '' | --watch-line | --metrics) ;;
+    '' | --metrics) ;;
     --help)
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "$0"
       exit
@@ -76,7 +78,7 @@ main() {
 
 # #### Checks ##########################################################################################################
 
-# ==== 21. Monitoring ==================================================================================================
+# ==== 22. Monitoring ==================================================================================================
 # Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
 # warns of problems before an incident.
 #
@@ -263,8 +265,8 @@ check_backup() {
         file="${candidate}"
       fi
     done
-    timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
-    problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
+    timestamp=$(get_modification_time "${file}" 2>/dev/null)
+    problem="a bare etcd snapshot cannot restore a new machine: run set-up.sh --apply on ${HOST}"
   fi
   if [[ -n "${file}" ]]; then
     add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
@@ -360,9 +362,9 @@ check_stack_node_constraints() {
     add_check_result "${UNKNOWN}" 'could not read the stack file'
     return
   fi
-  if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
+  if ! nodes=$(with_timeout 3 'docker' node ls --quiet 2>/dev/null); then
     # A worker cannot list nodes, and cannot deploy a stack either.
-    swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
+    swarm_info=$(with_timeout 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
     if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
       add_check_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
     fi
@@ -389,9 +391,9 @@ list_pinned_node_ids() {
 
 # Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
 fetch_from_member() {
-  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
-    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
-}
+  http_request 2 --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
+    --http1.1 "$@"
+} 3>/dev/null
 
 # Prints healthy, no-leader, down (no TLS handshake) or unknown.
 probe_health() {
@@ -566,12 +568,32 @@ check_storage() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
 
 # == progress.sh
 # Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
 # is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
 # stage. The file names of earlier releases are recognized too.
+
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
 
 # Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
 # furthest stage that the recovery has reached:
@@ -585,7 +607,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -e "${directory}/superseded" ]]; then
     echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
     echo rolled-back
   elif [[ -e "${directory}/undone" ]]; then
     echo rolling-back
@@ -600,17 +622,19 @@ get_recovery_state() {
 #   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
     echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
     echo rejoined
   elif [[ -e "${directory}/cleared" ]]; then
     echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
     echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
     echo begun
   else
     echo none
@@ -648,12 +672,12 @@ get_current_recovery_dir() {
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_file_system_responding() {
   local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
 } >/dev/null 2>&1
 
-# ==== 21. Monitoring ==================================================================================================
+# ==== 22. Monitoring ==================================================================================================
 
 # == watch/exposure.sh
 # Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
@@ -725,11 +749,41 @@ has_any_file() {
 # returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
 # function that is called from a condition, so such a function has to check the status of every command itself.
 
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
 # Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_exit_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { describe_file %Ts "$1"; }
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
 
 # == lists.sh
 
@@ -765,10 +819,208 @@ query_each_in_parallel() {
   }
 }
 
+# == network.sh
+
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
+get_ip_addresses() {
+  local address="$1"
+  local entries not_found=2 timed_out=124
+  if ! is_host_name "${address}"; then
+    printf '%s\n' "${address}"
+  elif entries=$(call_resolver getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
+  else
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
+http_request() {
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
+}
+
+# == output.sh
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  if has_session_dropped; then return 0; fi
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
+  log "${text}"
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+report_error() {
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
+  info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
+}
+
+# == sudo.sh
+
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_command_pattern)" || return
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_command_pattern() {
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
+}
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
+
+# == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
+  return "${status}"
+}
+
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
 # Without errexit, so that one failed check does not hide the others.
 set -uo pipefail
 printf -v NOW '%(%s)T' -1
-HOST='' PERFORMANCE_DATA='' HEALTHY_URL=''
+SELF="$0" HOST='' PERFORMANCE_DATA='' HEALTHY_URL=''
 declare -a MESSAGES=('' '' '' '') METRIC_NAMES=() VOTERS=() UNKNOWN_MEMBERS=()
 declare -A SAMPLES_OF=() HEALTH=()
 main "$@"

@@ -1,4 +1,4 @@
-# Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
 # because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
@@ -6,7 +6,7 @@
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
   rm -f -- "${pid_file}" || abort
@@ -14,12 +14,36 @@ run_child_script() {
   return "${status}"
 }
 
+# Runs another script of this bundle with this script's common options, and exits if it fails.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs the check or a script in rare/. These share the scratch directory of the phase, so that a backup is opened, and
+# its key asked for, only once.
+run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Has a script in rare/ take one of its steps, or list that step in a dry run.
+run_rare_step() {
+  local name="$1" step="$2"
+  run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+}
+
 # An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
 }
 

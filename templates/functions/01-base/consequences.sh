@@ -4,29 +4,35 @@
 
 # In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
 # operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. Subjects with the same `outcome` share a line in the prompt.
+# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
+# `effect` must have every value that `description` names.
 announce_planned_effect() {
-  local subject="$1" outcome="$2"
+  local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
-    add_to_summary "Consequence: ${subject} ${outcome}"
+    add_to_summary "Consequence: ${subject} ${effect} ${description}"
   elif ! has_operator_confirmed_script; then
     return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
-    log "Confirmed: ${subject} ${outcome}"
+  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
   else
-    info "This has changed since you confirmed: ${subject} ${outcome}"
-    request_prompt_for_option --confirm ''
-    exit 75
+    exit_to_confirm_again "${subject} ${description}"
   fi
 }
 
-# Calls announce_planned_effect for each line of a text. A line has the affected host or database, then the effect on
-# it.
+# Makes recover.sh repeat the dry run and its prompt.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
 announce_planned_effects() {
   local consequences="$1"
-  local subject outcome
-  while read -r subject outcome; do
-    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${outcome}"; fi
+  local subject effect description
+  while read -r subject effect description; do
+    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${effect}" "${description}"; fi
   done <<<"${consequences}"
 }
 

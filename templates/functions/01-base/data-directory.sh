@@ -58,7 +58,7 @@ require_free_space() {
   size=$(du -skL -- "${path}" | cut -f 1)
   needed=$((size * copies + 131072))
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
-  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  available=$(get_free_space "${directory}")
   if ((available <= needed)); then
     die 78 "${DATA_DIR} has $((available / 1024)) MiB free, but $((needed / 1024)) MiB are needed" \
       'free up space there, then run this script again'
@@ -69,9 +69,9 @@ require_free_space() {
 write_file() {
   local path="$1"
   cat >"${path}.new"
-  sync -- "${path}.new"
+  flush_to_disk "${path}.new"
   mv -T -- "${path}.new" "${path}"
-  sync -- "${path%/*}"
+  flush_to_disk "${path%/*}"
 }
 
 # Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
@@ -81,9 +81,9 @@ rewrite_file() {
   run cp -a --backup=numbered -- "${path}" "${path}.old"
   run cp -a -- "${path}" "${path}.new"
   run cp -- "${SCRATCH}/rewritten" "${path}.new"
-  run sync -- "${path}.old" "${path}.new"
+  run flush_to_disk "${path}.old" "${path}.new"
   run mv -T -- "${path}.new" "${path}"
-  run sync -f -- "${path}"
+  run with_timeout 600 sync --file-system -- "${path}"
 }
 
 # Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not

@@ -38,7 +38,7 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Installs the error traps for a script that does not include runtime.sh. `die` exits with 70 in place of 1, so the exit
+# Installs the error traps for a script that does not include the runtime. `die` exits with 70 in place of 1, so the exit
 # trap turns 70 back into 1.
 install_error_traps() {
   set -E

@@ -25,7 +25,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question` suspends the reports during a prompt.
+# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
+# is asking, so that the script gives up its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -38,6 +39,8 @@ print_still_working_notices() {
     elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
       silent=$((silent + 15))
       print_line "Still working (${silent} s)"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
     fi
   done
 }

@@ -1,14 +1,62 @@
-# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
-# and succeeds, because the outage may include the name server.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
+  if ! is_host_name "${address}"; then
     printf '%s\n' "${address}"
-  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+  elif entries=$(call_resolver getent ahosts "${address}"); then
     awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
     has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+# Requires that the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
+# long it waits for a lost name server, so it could not start. The first lookup lets a cache or a stub resolver notice the loss.
+require_quick_name_lookup() {
+  local address="$1"
+  local status=0 timed_out=124
+  if ! is_host_name "${address}"; then return 0; fi
+  with_timeout 30 getent ahosts "${address}" >/dev/null || true
+  with_timeout 2 getent ahosts "${address}" >/dev/null || status=$?
+  if ((status == timed_out)); then
+    die 75 "looking up ${address} is so slow that the Control Plane could not start" \
+      "remove the lost name server from /etc/resolv.conf, or shorten the wait for it: echo 'options timeout:1' >>/etc/resolv.conf"
   fi
 }
 
@@ -55,20 +103,33 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
-# because bash has no distinct exit status for a refused connection. Fails if the error is this machine's own, because
-# a server that is wrongly taken for silent could have quorum.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
-  local error status=0
+  local ip_addresses ip_address state best='silent'
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
   # shellcheck disable=SC2016  # expanded by the inner bash
-  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
   if ((status == 0)); then
     echo open
   elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
     echo refused
-  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${endpoint%:*}" "${error##*: }"; }; then
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
     echo silent
   else
     printf '%s\n' "${error}" >&2
@@ -76,9 +137,8 @@ probe_port() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. An unknown name is an
-# "invalid argument". For an IPv4 address, "cannot assign" means that this machine has no free port. For an IPv6 address
-# or a name, it usually means that this machine has no IPv6.
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -109,15 +169,22 @@ print_endpoint_if_listening() {
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
-# hangs.
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
 http_request() {
-  local seconds="$1" first_option="$2" ca_file="${3:-}"
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
   # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
   # line, so this returns the status that older versions give it.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
-  with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such

@@ -1,13 +1,14 @@
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
 print_line() {
   local text="$1"
+  if has_session_dropped; then return 0; fi
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
   notify_heartbeat output
 } 2>/dev/null
 
 log() {
   local text="$1"
-  printf '%(%F %T%z)T  %s  %s\n' -1 "${SELF##*/}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
 info() {
@@ -90,8 +91,12 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
 report_error() {
-  local problem="$1" fix="$2"
-  info "ERROR: ${problem//$'\n'/ }"
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
   info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
 }

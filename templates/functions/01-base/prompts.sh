@@ -1,10 +1,32 @@
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
-  local status=0
-  notify_heartbeat question
+  local question status=0
+  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  if [[ -n "${SHARED_SCRATCH:-}" ]]; then
+    exec {question}>"${SHARED_SCRATCH}/question"
+    echo "${BASHPID}" >&"${question}"
+    take_lock 10 "${question}" || return
+  fi
+  notify_heartbeat "question ${BASHPID}"
   read -rt 3600 "$@" || status=$?
   notify_heartbeat output
+  if [[ -n "${question:-}" ]]; then exec {question}>&-; fi
   return "${status}"
+}
+
+# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
+# like an operator who is thinking, so only the operator can end that script.
+require_no_open_question() {
+  local file question
+  for file in /dev/shm/plan.*/question; do
+    if [[ ! -s "${file}" ]]; then continue; fi
+    exec {question}<"${file}"
+    if ! take_lock 0 "${question}"; then
+      die 75 'another recovery script on this machine is waiting for an answer' \
+        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+    fi
+    exec {question}<&-
+  done
 }
 
 # Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.

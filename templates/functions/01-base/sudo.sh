@@ -1,12 +1,14 @@
 # Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
 # can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
-  local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
-  commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    sed -E "/^(ERROR|Retrying|Waiting)/! s/(^|[ (\"])(sudo )?(${commands})/\\1sudo \\3/g"
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
 }

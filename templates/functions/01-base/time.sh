@@ -8,17 +8,34 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
-  local status=0
-  timeout -k 3 "${seconds}" "${@:2}" <&0 &
-  # In a subshell, forward signals to timeout: it has its own process group, and nothing stops a subshell's jobs on
-  # exit.
-  if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
   if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
   return "${status}"
+}
+
+# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
 # Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.

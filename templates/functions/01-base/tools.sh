@@ -7,7 +7,7 @@ use_bundled_tools() {
   architecture="${architecture/#aarch64/arm64}"
   expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
 
-  for folder in "${SELF%/*}"{,/..,/../..}; do
+  for folder in "${SELF%/*}"{,/..}; do
     if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
       continue
     fi
@@ -25,7 +25,7 @@ use_bundled_tools() {
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
     && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
     return
   fi
@@ -107,8 +107,8 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! has_support_for_options df --output=avail / || ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
+    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
@@ -131,7 +131,7 @@ require_no_busybox() {
   local busybox name path
   local -a applets=()
   busybox=$(type -P 'busybox') || return 0
-  for name in 'date' 'df' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
     if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
   done
   if ((${#applets[@]} > 0)); then

@@ -3,14 +3,8 @@
 # Prints the bundle's inventory, updated for hosts whose IP address has changed. Prints nothing if no address has
 # changed, or if this script was copied without the rest of its bundle.
 get_inventory_with_new_addresses() {
-  local file
-  if ! has_any_address_changed; then return 0; fi
-  for file in "${SELF%/*}"/{,../}inventory.json; do
-    if [[ -f "${file}" ]]; then
-      replace_former_addresses . <"${file}" || return
-      return
-    fi
-  done
+  local file="${SELF%/*/*}/inventory.json"
+  if has_any_address_changed && [[ -f "${file}" ]]; then replace_former_addresses . <"${file}"; fi
 }
 
 is_inventory_update_unsaved() {

@@ -43,6 +43,12 @@ probe_api() {
   esac
 }
 
+print_host_if_serving() {
+  local host="$1"
+  if ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
+  probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^serving\$/${host}/p"
+}
+
 # Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
 # of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
 read_host_entries() {

@@ -4,12 +4,21 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 # report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
@@ -52,7 +61,7 @@ require_sole_voting_member() {
   voters=$(get_voters)
   if [[ "${voters}" != "${HOST}" ]]; then
     die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
-      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
+      "roll back with rollback.sh, then start again with ${PREPARE_SCRIPT}"
   fi
 }
 
@@ -94,10 +103,11 @@ report_fault_tolerance() {
     state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
   fi
   advise "${state}"
+  record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
   # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
   # recover.sh runs the scripts, only the final verification therefore warns about having two.
-  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }

@@ -16,7 +16,7 @@ start_temporary_etcd() {
     --heartbeat-interval 20 --election-timeout 200
   )
   megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
-  debug "run: etcd ${arguments[*]}"
+  log_change "etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
@@ -109,7 +109,7 @@ restore_snapshot() {
   local size cluster_token
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
-  size=$(stat -L -c %s -- "${file}") || return
+  size=$(get_file_size "${file}") || return
   # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
   # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi

@@ -42,11 +42,12 @@ get_revision_from_peer() {
 }
 
 # Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
+#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
 # The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
@@ -78,23 +79,25 @@ probe_server_at_urls() {
     if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
       revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
     fi
-    echo "running ${revision} ${voters}"
+    echo "running ${revision} ${voters} ${has_leader}"
   else
     echo "${api_state/silent/unknown}"
   fi
 }
 
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
 probe_etcd_servers() {
   local surveyed="$1" seconds="${2:-}"
-  local answers host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  local answers host state revision voters has_leader
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
   if [[ -z "${surveyed}" ]]; then return; fi
   answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
-  while read -r host state revision voters; do
+  while read -r host state revision voters has_leader; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
+    # shellcheck disable=SC2034  # only the check reads it
+    HAS_LEADER_OF["${host}"]="${has_leader}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
 }
@@ -112,16 +115,4 @@ get_other_servers_in_state() {
   for host in "${OTHER_SERVERS[@]}"; do
     if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
   done | paste -sd ' '
-}
-
-# Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
-# running.
-probe_servers_outside_cluster() {
-  local names host
-  local -a outsiders=()
-  names=$(get_members | awk '{ print $4 }')
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
-  done
-  probe_etcd_servers "${outsiders[*]}"
 }

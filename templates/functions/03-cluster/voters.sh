@@ -11,7 +11,7 @@ list_voting_members() {
 # Sets VOTERS to the voting members.
 load_voters() {
   local listing
-  listing=$(list_voting_members | cut -d ' ' -f 1 | sort)
+  listing=$(list_voting_members | cut -d ' ' -f 1 | sort -V)
   mapfile -t VOTERS <<<"${listing}"
 }
 

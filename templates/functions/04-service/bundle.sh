@@ -4,6 +4,7 @@ initialize_from_bundle() {
   parse_options "$@"
   printf -v command_line ' %q' "$0" "$@"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  find_terminal_relay
   require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
@@ -23,37 +24,25 @@ initialize_from_bundle() {
 report_missing_scripts() {
   local missing
   load_bundle_contents
-  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  missing=$(list_missing_files | grep '\.sh$') || return 0
   warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
 }
 
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT, and INCLUDED_HOSTS
-# (the hosts that have a script in this copy). Each script's host comes from plan.json, because a file name is ambiguous
-# if a host ID contains "-on-".
+# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT (for the scripts in the
+# hosts' folders), and INCLUDED_HOSTS (the hosts that have a script in this copy).
 load_bundle_contents() {
-  local plan scripts host path
+  local path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
   mapfile -t LISTED_FILES <SHA256SUMS
   LISTED_FILES=("${LISTED_FILES[@]#*  }")
-  for plan in plan.json */plan.json; do
-    if [[ ! -f "${plan}" ]]; then continue; fi
-    scripts=$(list_planned_scripts "${plan}")
-    while read -r host path && [[ -n "${path}" ]]; do
-      path="${plan%plan.json}${path}"
-      HOST_OF_SCRIPT["${path}"]="${host}"
-      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done <<<"${scripts}"
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ ! "${path}" =~ ^([a-z0-9-]+)/[1-8]-[a-z-]+\.sh$ ]]; then continue; fi
+    HOST_OF_SCRIPT["${path}"]="${BASH_REMATCH[1]}"
+    if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${BASH_REMATCH[1]}"]=1; fi
   done
-}
-
-# Prints HOST PATH for each script of a plan. A reviewer may not have jq, so awk relies on how the compiler indents the
-# JSON.
-list_planned_scripts() {
-  local plan="$1"
-  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
 }
 
 # Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
@@ -76,16 +65,13 @@ is_per_host_archive() {
 # omits.
 list_missing_files() {
   local path
-  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
   for path in "${LISTED_FILES[@]}"; do
     if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
     if [[ -e "${path}" || -L "${path}" ]]; then
       echo "${path}"
     elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
       is_host_omitted_from_bundle "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
-    elif [[ "${path}" =~ ${document} ]]; then
-      is_host_omitted_from_bundle "${BASH_REMATCH[1]}" || echo "${path}"
-    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+    elif [[ "${path}" != 'AUDIT.html' ]] || ! is_per_host_archive; then
       echo "${path}"
     fi
   done

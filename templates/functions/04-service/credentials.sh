@@ -12,6 +12,7 @@ require_credentials() {
   local damage
   damage=$(describe_damaged_credentials "${directory}")
   if [[ -n "${damage}" ]]; then
+    require_ca_certificate "${directory}"
     die 78 "${damage}" "${fix}"
   elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
@@ -22,9 +23,37 @@ require_credentials() {
   fi
 }
 
+# Requires that the etcd credentials in a directory can be read, and logs etcdctl in with them. This is for a script
+# that directly follows the check or a phase, which has examined them in full.
+require_login() {
+  local directory="$1"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
+  fi
+}
+
 # Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
 # fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+require_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
@@ -32,8 +61,7 @@ describe_damaged_credentials() {
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
     if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "${damaged}"
 }
 
 # Succeeds if a file can be read, but lacks the text with which it should end.
@@ -62,19 +90,37 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
-  local name certified_key public_key restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  local name certified_key public_key fix
   require_signed_certificate "${directory}" ca \
     'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
   for name in etcd-user etcd-server; do
-    require_signed_certificate "${directory}" "${name}" "${restore}"
+    fix=$(get_certificate_fix "${directory}" "${name}")
+    require_signed_certificate "${directory}" "${name}" "${fix}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
     if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # short of memory, openssl can succeed without output
       die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
     elif [[ "${public_key}" != "${certified_key}" ]]; then
-      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+      die 78 "${name}.key does not match ${name}.crt" "${fix}"
     fi
   done
+}
+
+# Says how to replace a bad certificate and its key. The advice is not to restore a backup, which is refused while the
+# cluster has quorum, and otherwise gives up this host's newer etcd data.
+get_certificate_fix() {
+  local directory="$1" name="$2"
+  local record="${DATA_DIR}/plan-recovery/backup" archive=''
+  if ! is_one_of "${directory}" certificates "${DATA_DIR}/certificates"; then
+    echo "use another backup archive of ${HOST}"
+    return
+  fi
+  if [[ -r "${record}" ]]; then archive=$(sed -n 's/^file //p' -- "${record}") || return; fi
+  if [[ -n "${archive}" ]]; then
+    echo "take the certificate and its key from the last backup, as root: tar -xf ${archive@Q} -C ${DATA_DIR@Q} --backup=numbered certificates/${name}.crt certificates/${name}.key"
+  else
+    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. Without one, run bash recover.sh on another server, and replace ${HOST}"
+  fi
 }
 
 # Requires that a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
@@ -99,10 +145,9 @@ require_working_openssl() {
 
 require_address_in_certificate() {
   local directory="$1"
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   if ! is_certificate_valid_for "${directory}/etcd-server.crt" "${ADDRESS}"; then
     die 78 "etcd-server.crt does not cover ${ADDRESS}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
+      "put ${HOST}'s peer address first in the inventory, or take the right certificate and key from a backup archive. If ${HOST} has moved, add --address ${ADDRESS}"
   fi
 }
 

@@ -19,7 +19,7 @@ require_writable_directory() {
   local directory="$1"
   if [[ -d "${directory}" && ! -w "${directory}" ]]; then
     die 78 "${directory} is read-only" \
-      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
+      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
   fi
 }
 

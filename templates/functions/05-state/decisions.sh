@@ -27,8 +27,13 @@ load_lost_host_decisions() {
 save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
-  log "Decisions: ${entries:-none}"
-  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else save_lost_host_decisions_to_etcd; fi
+  record_event decisions hosts="${entries}"
+  if is_restoring; then
+    run write_file "${RUN_DIR}/fates" <<<"${entries}"
+  else
+    # When: etcd has been restored
+    save_lost_host_decisions_to_etcd
+  fi
 }
 
 save_lost_host_decisions_to_etcd() {
@@ -60,13 +65,13 @@ add_lost_hosts_from_options() {
 # come back after all, or once a replacement with the same name has joined.
 forget_lost_host_decision() {
   local host="$1"
-  local record
-  record=$(get_recovery_status_from_etcd)
+  local record=''
+  if ! is_restoring; then record=$(get_recovery_status_from_etcd); fi
   load_lost_host_decisions "${record}"
   if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
   unset 'LOST_HOST_ACTION_OF[${host}]'
   # Rarely: the host had been given up
-  save_lost_host_decisions_to_etcd
+  save_lost_host_decisions
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.

@@ -2,6 +2,26 @@
 # is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
 # stage. The file names of earlier releases are recognized too.
 
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
 # Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
 # furthest stage that the recovery has reached:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
@@ -14,7 +34,7 @@ get_recovery_state() {
     echo quorum-intact
   elif [[ -e "${directory}/superseded" ]]; then
     echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
     echo rolled-back
   elif [[ -e "${directory}/undone" ]]; then
     echo rolling-back
@@ -29,17 +49,19 @@ get_recovery_state() {
 #   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
     echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_allowed_restored_etcd_start "${directory}"; then
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
     echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
     echo rejoined
   elif [[ -e "${directory}/cleared" ]]; then
     echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
     echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
     echo begun
   else
     echo none

@@ -10,24 +10,26 @@ has_marker_file() {
 create_marker_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
+  run flush_to_disk "${RUN_DIR}"
 }
 
 exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
 exit_if_done() {
-  if has_marker_file "${SELF##*/}.done"; then exit_already_done; fi
+  if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
-# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
 # PLAN_FAMILY, a digest that each new recovery ID contains.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
 # Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
@@ -130,12 +132,12 @@ is_phase_4_interrupted() {
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
-has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
 # Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
   if is_recovery_in_state rolling-back; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+    die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
   fi
 }
 
@@ -148,7 +150,7 @@ require_no_unfinished_recovery() {
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
     die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
-      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
+      "finish it with its own bundle (${command}), or roll it back with that bundle's rollback.sh"
   done
 }
 
@@ -156,6 +158,26 @@ require_no_unfinished_recovery() {
 get_host_of_recovery() {
   local without_cluster="${1#"${CLUSTER}-"}"
   printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# Prints the recovery host of this host's latest recovery, or nothing. If the file `id` has been deleted, the name of a
+# directory still tells.
+get_recorded_recovery_host() {
+  local directory host
+  directory=$(get_current_recovery_dir "${DATA_DIR}/plan-recovery")
+  host=$(get_host_of_recovery "${directory##*/}")
+  if is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then echo "${host}" && return; fi
+  for host in "${RECOVERY_HOSTS[@]}"; do
+    if has_any_file "${DATA_DIR}/plan-recovery/${CLUSTER}-${host}-${RUN_DIGEST}"-*; then echo "${host}" && return; fi
+  done
+}
+
+# For a script that all hosts share, and that runs in a recovery in which this host has already taken part.
+select_hosts_of_current_recovery() {
+  local recorded
+  select_local_host
+  recorded=$(get_recorded_recovery_host)
+  select_recovery_host "${recorded:-${1:-}}"
 }
 
 is_unfinished_recovery_dir() {
@@ -209,7 +231,7 @@ is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run sync -- plan-recovery/joined
+  run flush_to_disk plan-recovery/joined
 }
 
 block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
@@ -228,7 +250,7 @@ require_restored_cluster() {
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
-      "${finish}. If quorum was never lost, just start the hosts that are down"
+      "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   require_matching_recovery_number

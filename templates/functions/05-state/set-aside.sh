@@ -30,7 +30,7 @@ copy_atomically() {
   local source="$1" target="$2"
   run rm -rf -- "${RUN_DIR:?}/copying"
   run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run flush_tree_to_disk "${RUN_DIR}/copying"
   run mv -T -- "${RUN_DIR}/copying" "${target}"
 }
 

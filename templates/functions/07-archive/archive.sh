@@ -42,10 +42,10 @@ list_backups() {
   while IFS= read -r file; do
     if [[ "${file}" == *.db ]]; then
       # etcdutl reads the whole file, which takes too long for a list of large snapshots.
-      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(stat -L -c %Y -- "${file}") || created=''
+      revision=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(get_modification_time "${file}") || created=''
     else
-      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
         || summary=''
       read -r revision created <<<"${summary}"
     fi
@@ -75,20 +75,20 @@ has_valid_snapshot_checksum() {
 # Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
 # because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
 get_snapshot_status() {
-  local file="$1" limit="$2"
+  local file="$1"
   local header='invalid database|file size too small|checksum error|version mismatch'
   local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
-  get_output_allowing_failure "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
-    etcdutl snapshot status -w json -- "${file}"
+  get_output_allowing_failure "^[12] .*(${header}|${content})" \
+    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
 }
 
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
 get_snapshot_metadata() {
   local file="$1" size token report
-  size=$(stat -L -c %s -- "${file}") || return
+  size=$(get_file_size "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
   token=$({ grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" || has_exit_status 1; } | tr -d '\0') || return
-  report=$(get_snapshot_status "${file}" 1h) || return
+  report=$(get_snapshot_status "${file}") || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
@@ -106,8 +106,8 @@ get_snapshot_voters() {
 # Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
 open_snapshot() {
   local file="$1" directory="$2" size created facts voters
-  size=$(stat -L -c %s -- "${file}")
-  created=$(stat -L -c %Y -- "${file}")
+  size=$(get_file_size "${file}")
+  created=$(get_modification_time "${file}")
   # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified first,
   # because a damaged page can make etcdutl use all the memory that it can get.
   if ((size % 512 == 32)); then
@@ -153,7 +153,7 @@ open_archive() {
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
   require_gnu_tar
   read_archive_head "${file}" "${directory}"
-  size=$(stat -L -c %s -- "${file}")
+  size=$(get_file_size "${file}")
   if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
     reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
   fi
@@ -167,10 +167,10 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # With --apply, a large snapshot is skipped here so that it is not read twice: extract_snapshot verifies it before
-  # anything is stopped.
+  # A large snapshot that is about to be extracted is skipped here, so that it is not read twice:
+  # extract_snapshot verifies it before anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
-  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+  if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
   fi
 }

@@ -17,7 +17,8 @@ get_backup_format() {
   esac
 }
 
-# Copies the key that --identity names into memory, because a pipe can be read only once. Exits if it is empty.
+# Requires that the key that --identity names is not empty.
+# Copies it into memory, because a pipe can be read only once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -110,7 +111,7 @@ read_archive_head() {
     decoders+=("${format}")
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
-    size=$(stat -c %s -- "${directory}/head.tar")
+    size=$(get_file_size "${directory}/head.tar")
     # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
     if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
     has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"

@@ -4,9 +4,9 @@
 # path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_file_system_responding() {
   local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
 } >/dev/null 2>&1
 
 require_responding_file_system() {

@@ -17,7 +17,8 @@ get_release_number() {
   fi
 }
 
-# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+# Refuses a Control Plane of an older release than the one that wrote the data, and one of a newer release unless the
+# operator allows the upgrade. A development build has no release to compare, and gets a warning.
 require_compatible_version() {
   local subject="$1" actual="$2" origin="$3" expected="$4"
   local actual_number expected_number
@@ -28,11 +29,34 @@ require_compatible_version() {
   elif ((actual_number == 0)); then
     warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
   elif ((actual_number > expected_number)); then
-    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+    require_upgrade_allowed "${expected}" \
+      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
       "change the Control Plane version to ${expected}, then run this script again"
   fi
+}
+
+require_upgrade_allowed() {
+  local expected="$1" problem="$2"
+  local alternative='To upgrade instead, add --allow-upgrade'
+  if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then
+    warn "${problem}"
+    return
+  fi
+  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, also if the cluster has been upgraded'; fi
+  die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
+}
+
+# An image with the tag "latest" is whichever release is the newest on the day of the restore.
+require_pinned_version() {
+  local subject="$1" tag="$2"
+  local expected number
+  expected=$(get_backup_metadata .version)
+  number=$(get_release_number "${expected}")
+  if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
+  require_upgrade_allowed "${expected}" \
+    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data for good"
 }
 
 require_version_of_backup() {

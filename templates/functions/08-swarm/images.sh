@@ -93,7 +93,7 @@ fetch_images() {
   images=$(list_database_images)
   for image in ${images}; do
     if ! is_in_registry "${image}" 5; then
-      warn "no registry serves ${image} here, and the Control Plane needs one to add an instance. See no-registry.md"
+      warn "no registry serves ${image} here, and the Control Plane needs one to add an instance. Run serve-images.sh: see no-registry.md"
     elif has_docker_image_pulls_disabled && ! has_image "${image}"; then
       warn "Docker on this machine is set never to pull images for Swarm. Before database instances are added here, run: docker pull ${image}"
     fi

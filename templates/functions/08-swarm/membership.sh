@@ -86,10 +86,10 @@ require_swarm_token() {
 
 announce_swarm_membership() {
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    announce_planned_effect "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    announce_planned_effect "${HOST}" "changes-swarm:${RECOVERY_HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
     add_irreversible_effect 'leaving that Swarm'
   elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
-    announce_planned_effect "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+    announce_planned_effect "${HOST}" "joins-swarm:${RECOVERY_HOST}" "joins the Swarm of ${RECOVERY_HOST}"
   fi
 }
 

@@ -46,17 +46,6 @@ require_no_leftover_swarm_state() {
   fi
 }
 
-announce_swarm_action() {
-  case "${SWARM_ACTION}" in
-    revive)
-      announce_planned_effect Swarm "is revived, which restarts every container on ${HOST}"
-      announce_planned_effect Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
-      ;;
-    keep) announce_planned_effect Swarm 'has a leader, so no database container restarts' ;;
-    *) announce_planned_effect Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
-  esac
-}
-
 require_swarm_manager() {
   local fields node_state is_manager error
   local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
@@ -157,11 +146,11 @@ is_manager_majority() {
 # Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
 require_swarm_safe_to_reinit() {
-  local docker_root free
+  local docker_root free=''
   docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
-  if ((${free:-200} < 200)); then
-    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
+  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
+  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
@@ -222,20 +211,26 @@ require_service_or_stack_file() {
   fi
 }
 
-# Makes this machine the only manager, with the network settings that it had.
-revive_swarm() {
-  local docker_root address interface listing is_revived='yes'
-  local -a settings
-  docker_root=$(get_docker_info .DockerRootDir)
+# Prints the options of "docker swarm init" with which a revived Swarm keeps its network settings, separated by spaces.
+list_revival_options() {
+  local docker_root="$1"
+  local address interface
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
   interface=$(get_address_behind_nat "${address}")
-  listing=$(
+  {
     jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
     get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
-  )
-  mapfile -t settings <<<"${listing}"
+  } | paste -sd ' '
+}
+
+# Makes this machine the only manager. `option_list` is from list_revival_options.
+revive_swarm() {
+  local docker_root="$1" option_list="$2"
+  local is_revived='yes'
+  local -a settings
+  read -ra settings <<<"${option_list}"
   # When: the Swarm has other nodes that may have survived
   if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"

@@ -30,7 +30,7 @@ get_archived_swarm_settings() {
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
   # A failure must not stop a recovery, which may need no backup at all.
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
     || warn "could not read the Swarm's settings from ${archive}; continuing without them"
 }
 

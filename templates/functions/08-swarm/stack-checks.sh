@@ -31,7 +31,7 @@ require_deployable_stack() {
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
-  local rejection='yaml|must |not allowed|not match|is required|unsupported|forbidden|invalid|non-string|decoding|interpolat'
+  local rejection='yaml|must |not allowed|not match|is required|unsupported|forbidden|invalid|non-string|decoding|interpolat|conflict'
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
@@ -107,6 +107,7 @@ require_stack_image() {
   running=$(get_backup_metadata .image)
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
+    require_pinned_version 'the stack file' "${tag}"
     require_version_of_backup 'the stack file' "${tag}"
     if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
       warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
@@ -117,7 +118,7 @@ require_stack_image() {
   if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
-    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. To keep a copy with your backups, see no-registry.md"
   elif [[ "${image}" == *@* ]]; then
     die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
       "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"

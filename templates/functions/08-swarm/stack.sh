@@ -18,7 +18,7 @@ find_stack_source() {
   backups=$(list_backup_files)
   while IFS= read -r backup; do
     if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
-      open_backup "${backup}" "${SCRATCH}/latest"
+      if [[ ! -d "${SCRATCH}/latest" ]]; then open_backup "${backup}" "${SCRATCH}/latest"; fi
       STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
       if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
       return

@@ -6,6 +6,6 @@ stage_restored_data() {
   # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
   restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
   set_restored_data_owner "${staging}"
-  run find "${staging}" -exec sync -- '{}' +
+  run flush_tree_to_disk "${staging}"
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }

@@ -41,7 +41,7 @@ probe_process() {
 append_checksum() {
   local file="$1"
   openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
-    && sync -- "${file}"
+    && flush_to_disk "${file}"
 }
 
 # Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
@@ -71,7 +71,7 @@ skip_newest_raft_snapshot() {
   require_etcd_error_about_data "${failure}"
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
-    die_listing_available_backups "etcd cannot read this host's data: ${failure}"
+    die_of_unusable_data "etcd cannot read this host's data: ${failure}"
   fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
@@ -80,18 +80,22 @@ skip_newest_raft_snapshot() {
 # Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
 # for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
 require_etcd_servers_in_inventory() {
-  local root keys key mode
+  local root keys key host mode
   root=$(get_etcd_key_prefix)
   keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
   for key in ${keys}; do
-    if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
-    mode=$(get_control_plane_etcd_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
-    if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${key##*/}"; fi
+    host="${key##*/}"
+    if is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    mode=$(get_control_plane_etcd_value "/hosts/${host}" | jq -r '.etcd_mode // ""')
+    # Old releases record no mode, so the inventory's word counts for a host that it lists.
+    if [[ -z "${mode}" ]] && is_one_of "${host}" "${HOSTS[@]}"; then continue; fi
+    if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${host}"; fi
   done
 }
 
 # Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
-# which the restore changes, and phase 3 disarms every alarm.
+# which the restore changes, and phase 3 disarms every alarm. An alarm that names no member puts the data of every server
+# in doubt, so the operator may still choose this host's.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -99,34 +103,31 @@ require_no_local_corrupt_alarm() {
     die 75 'could not list the alarms of the temporary etcd' 'run this script again'
   fi
   if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
-  member=$(get_members | awk '{ print $1 }')
-  printf -v member '%u' "0x${member}"
+  member=$(get_decimal_member_id "${HOST}")
   if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
     die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
       'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
+  elif may_be_corrupt "${member}" "${alarms}" && [[ -z "${RESTORE[--from]:-}" ]]; then
+    die 78 "etcd has a CORRUPT alarm, and could not tell which member's data is wrong" \
+      "restore a backup from before the alarm with --from FILE. To use this host's data anyway, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
   fi
 }
 
 report_possible_etcd_data_loss() {
   local revision="$1"
-  local discarded backups backup_revision path
+  local discarded
   discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
-  info "At risk: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
-  backups=$(list_backups)
-  IFS=$'\t' read -r backup_revision _ path <<<"${backups}"
-  if [[ "${backup_revision}" =~ ^[0-9]+$ ]] && ((backup_revision > revision)); then
-    warn "${path} has a higher revision (${backup_revision}). To restore it instead, use --from"
-  fi
+  report_data_loss 'At risk' "any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
 }
 
-# Saves the etcd snapshot again if etcd/ has advanced since it was copied. That happens if the cluster briefly regains
-# quorum before the Control Plane is stopped.
-refresh_stale_snapshot() {
+# Exits if etcd/ has advanced since it was copied. That happens if the cluster briefly regains quorum before the Control
+# Plane is stopped.
+require_snapshot_up_to_date() {
   local digest revision
   digest=$(get_data_digest etcd)
   if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
-  if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
-  info 'etcd/ has changed since it was copied: saving the snapshot again'
-  # Rarely: etcd/ has changed since it was copied
-  prepare_snapshot
+  if ! revision=$(get_snapshot_revision etcd/member/snap/db); then
+    die 75 'could not read whether etcd/ has advanced since it was copied' 'run this script again'
+  fi
+  if ((revision > $(<"${RUN_DIR}/revision"))); then stop_for_new_check "etcd/ has advanced to revision ${revision}"; fi
 }

@@ -3,7 +3,6 @@
 # credentials are in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
-  local version
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
@@ -14,11 +13,15 @@ require_recoverable_host() {
   require_movable_etcd_data
   require_free_loopback_ports
   require_service_matches_inventory "${directory}"
-  # Rarely: a backup is restored
-  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
-    version=$(get_installed_version)
-    require_version_of_backup 'this machine' "${version}"
-  fi
+}
+
+# Requires that this machine has the release of the Control Plane that wrote the opened backup.
+# Rarely: a backup is restored
+require_installed_version_of_backup() {
+  local version
+  if [[ ! -e "${SCRATCH}/backup/running.json" ]]; then return 0; fi
+  version=$(get_installed_version)
+  require_version_of_backup 'this machine' "${version}"
 }
 
 # Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
@@ -34,6 +37,8 @@ select_restore_source() {
     SOURCE='restored'
     require_unchanged_restore_source
     require_restored_data_unused
+  elif is_own_data_requested; then
+    SOURCE='local'
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
   elif has_marker_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
@@ -71,7 +76,7 @@ require_no_running_server() {
 has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
-    if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
+    if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
     stage=$(get_recovery_stage "${directory}") || abort # the stage, unlike the state, ignores later recoveries
     if is_one_of "${stage}" started finished; then return 0; fi
   done
@@ -81,9 +86,10 @@ has_been_restored() {
 require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
+  if [[ "${restored}" == "${DATA_DIR}/etcd" ]] && is_own_data_requested; then return 0; fi
   if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
     die 78 "phase 2 has already restored ${restored}" \
-      "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
+      'leave out --from to continue, or roll back with rollback.sh first'
   fi
 }
 
@@ -142,27 +148,69 @@ die_of_backup_ca_mismatch() {
     "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
-# Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
-# revision.
+# Requires that the data to restore is intact and fits on the disk, that the Control Plane has the release that wrote
+# it, and that no server that answers has a higher revision. Unless a source was named, no backup here may have one.
+# Sets LOCAL_BACKUPS, and FILE_REVISION to the revision of the database file of a member that is not running.
 require_usable_restore_source() {
+  local own_revision
+  LOCAL_BACKUPS='' FILE_REVISION=''
+  if [[ "${SOURCE}" != 'restored' && "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
+    FILE_REVISION=$(get_intact_database_revision)
+  fi
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
+    require_installed_version_of_backup
     require_highest_revision "${BACKUP_REVISION}"
     require_backup_voters_fenced
-    report_backup_loss
+    own_revision=$(get_own_revision)
+    if ((${own_revision:-0} > BACKUP_REVISION)); then
+      warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
+    fi
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_local_data
-    # If this host's revision is still unknown, prepare_snapshot makes the comparison before anything is stopped.
-    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+    LOCAL_BACKUPS=$(list_backups_by_revision)
+    # If the revision to restore is still unknown, phase 1 makes the comparisons before anything is stopped.
+    if [[ -n "${BACKUP_FILE}" ]]; then
+      own_revision=$(get_own_revision)
+      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_of_backup; fi
+    elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_highest_revision "${REVISION_OF["${HOST}"]}"
+      if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
     fi
   fi
+}
+
+# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
+# read, for example because the data is damaged.
+get_own_revision() {
+  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
+}
+
+# Succeeds if --from names this host's etcd directory, which is how the operator insists on that data.
+is_own_data_requested() {
+  local path
+  if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
+  path=$(realpath --canonicalize-missing --no-symlinks -- "${OPTIONS[--from]}") || abort
+  [[ "${path}" == "${DATA_DIR}/etcd" ]]
+}
+
+# Like list_backups, but with the highest revision first. An old snapshot that was just copied here has a new date.
+list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
+
+# Exits because this host's etcd data cannot be used, and lists what could be restored instead.
+# Rarely: this host's data cannot be used
+die_listing_available_backups() {
+  local problem="$1"
+  local backups file_revision
+  backups=$(list_backups_by_revision)
+  file_revision=$(get_intact_database_revision)
+  die_offering_backups "${problem}" "${backups}" "${file_revision}"
 }
 
 # Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
 require_room_to_restore() {
   local file_size snapshot_size
-  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
+  file_size=$(get_file_size "${BACKUP_FILE}")
   snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
@@ -190,97 +238,14 @@ require_local_data() {
   require_free_space etcd 3 # a copy, the snapshot and the restored data
 }
 
-report_backup_loss() {
-  local age own_revision
-  age=$(get_age_of_restored_backup)
-  info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
-  own_revision=$(get_own_revision)
-  if ((${own_revision:-0} > BACKUP_REVISION)); then
-    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
-  fi
-}
-
-get_age_of_restored_backup() {
-  local created
-  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
-  get_age "${created}"
-}
-
-# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
-# read, for example because the data is damaged.
-get_own_revision() {
-  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
-    get_intact_database_revision
-  else
-    echo "${REVISION_OF["${HOST}"]}"
-  fi
-}
-
-# Adds the source and revision of the etcd data to the effects that the operator has to confirm. Sets RESTORED_FILE to
-# the database file, snapshot or backup that will be restored.
-announce_restore_source() {
-  local own_revision
-  if [[ "${SOURCE}" == 'restored' ]]; then
-    RESTORED_FILE="${RUN_DIR}/snapshot.db"
-    announce_planned_effect 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
-    return
-  fi
-  own_revision=$(get_own_revision)
-  if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
-    RESTORED_FILE='etcd/member/snap/db'
-    if [[ -n "${own_revision}" ]]; then
-      announce_planned_effect 'etcd' "is restored from this host's own data, at revision ${own_revision}"
-    elif [[ -f "${RESTORED_FILE}" ]] && is_file_locked "${RESTORED_FILE}"; then
-      announce_planned_effect 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
-    else
-      announce_planned_effect 'etcd' 'may have DAMAGED data on this host. That data is used only if a copy of it passes the checks'
-    fi
-    return
-  fi
-  RESTORED_FILE="${BACKUP_FILE}"
-  announce_planned_effect 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
-  if ((${own_revision:-0} > BACKUP_REVISION)); then
-    announce_planned_effect "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
-  fi
-}
-
-# Exits because this host's etcd data cannot be used, and lists the backups that could be restored instead.
-# Rarely: this host's data cannot be used
-die_listing_available_backups() {
-  local problem="$1"
-  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
-  backups=$(list_backups)
-  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
-  # any backup.
-  database_revision=$(get_intact_database_revision)
-  if [[ -n "${database_revision}" ]]; then
-    info "Database file: revision ${database_revision}, intact: ${database}"
-    revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
-  fi
-  while IFS=$'\t' read -r revision created path; do
-    if [[ -z "${path}" ]]; then continue; fi
-    age=$(get_age "${created}")
-    info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then best="${path}"; fi
-  done <<<"${backups}"
-  if [[ -n "${BACKUP_FILE:-}" ]]; then
-    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
-  fi
-  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
-  printf -v best '%q' "${best:-FILE}"
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
-}
-
 # Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
 # another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
   if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
   if ! is_certificate certificates/ca.crt; then return 0; fi
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  facts=$(get_snapshot_metadata "${database}") || return
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  facts=$(get_snapshot_metadata "${database}")
   jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
 }
 
@@ -288,63 +253,4 @@ is_file_locked() {
   local file="$1"
   flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
   has_exit_status 3 || abort
-}
-
-# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
-# files `revision` and `source` next to it record its revision and where it came from.
-prepare_snapshot() {
-  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
-  unset IS_SNAPSHOT_VERIFIED
-  EXIT_HOOKS+=(remove_working_copies)
-  remove_working_copies
-  run mkdir -p -- "${RUN_DIR}"
-  if [[ "${SOURCE}" == 'local' ]]; then
-    # When: no backup is restored
-    snapshot_local_etcd_data "${candidate}"
-    report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
-    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_listing_available_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
-  fi
-  if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
-    run rm -f -- "${candidate}"
-    run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
-    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
-  fi
-  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
-  # the same script need not verify the checksum again.
-  # shellcheck disable=SC2034  # not every script restores
-  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
-  require_highest_revision "${revision}"
-  if [[ "${SOURCE}" == 'local' ]]; then report_possible_etcd_data_loss "${revision}"; fi
-
-  # The snapshot is about to be replaced, so delete the check results and restored data of any earlier attempt.
-  if has_marker_file id; then run rm -f -- plan-recovery/seal; fi
-  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
-  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
-  run write_file "${RUN_DIR}/revision" <<<"${revision}"
-  run write_file "${RUN_DIR}/source" <<<"${origin}"
-}
-
-remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
-
-# Installs the credentials from the opened backup. Installed credentials that differ are set aside first.
-install_credentials() {
-  local name archived installed
-  record_machine_id
-  if ! has_generated_config . && [[ ! -d etcd/member ]]; then create_marker_file new-machine; fi
-  for name in certificates generated.config.json; do
-    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
-    installed=''
-    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
-    if [[ "${installed}" == "${archived}" ]]; then continue; fi
-    set_aside "${name}"
-    # Change: write ${name} (from the backup)
-    copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
-  done
-  install_archived_files
-}
-
-get_checksums() {
-  local path="$1"
-  find "${path}" -type f -exec sha256sum -- '{}' + | sort
 }

@@ -19,7 +19,7 @@ require_known_database() {
   if is_listed "${database}" "${known}"; then return 0; fi
   requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
   if is_listed "${database}" "${requested}"; then return 0; fi
-  known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u)
+  known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u | sort -V)
   die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
 }
 

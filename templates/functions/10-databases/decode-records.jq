@@ -11,7 +11,8 @@
   patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
   instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
     scope: "\(.database_id):\(.node_name)", created_at}]}
-  + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+  + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+      "set-up timelines verdicts" | . / " ")[]
     as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
 | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
   | select($record.created_at == .created_at) | . + $record]

@@ -1,5 +1,15 @@
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
-# backup has been restored, these functions find and report those databases. They delete nothing.
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
+# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
+# find and report those databases. They delete nothing.
+
+# Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
+may_have_missed_changes() {
+  has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
+}
+
+describe_time_of_missed_changes() {
+  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+}
 
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
@@ -22,18 +32,19 @@ list_local_instances() {
   done
 }
 
-# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
-# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
-# the newest commits.
-warn_of_instances_not_in_backup() {
-  local instances unknown scope instance note
+# Records and prints a warning for each instance on this host that the restored data lacks. The restored etcd has
+# no login for such an instance, so the node picks a primary without considering it, even though it may have the newest
+# commits.
+warn_of_unknown_instances() {
+  local instances unknown when scope instance note
   instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
     4<<<"${instances}")
   if [[ -z "${unknown}" ]]; then return 0; fi
+  when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
+    note="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
 data before you add it again, which rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
     run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
@@ -41,28 +52,39 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
-describe_database_not_in_backup() {
+describe_unknown_database() {
   local database="$1"
-  local stop_advice
+  local when stop_advice
+  when=$(describe_time_of_missed_changes) || return
   stop_advice=$(describe_how_to_stop_instances "${database}")
-  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+  echo "created ${when}, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
-# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
-report_database_drift() {
-  local unknown known database lost advice
-  create_marker_file from-backup
-  warn_of_instances_not_in_backup
-  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
-    warn 'could not compare the deployed databases with the backup. Verification will try again'
+# Warns of the instances and databases that are deployed, but missing from the restored data. That is not an error,
+# because the recovery must continue either way. Verification compares them again when all hosts are back.
+report_unknown_databases() {
+  local unknown database advice
+  warn_of_unknown_instances
+  if ! unknown=$(list_unknown_databases); then
+    warn 'could not compare the deployed databases with the restored data. Verification will try again'
     return 0
   fi
   for database in ${unknown}; do
-    advice=$(describe_database_not_in_backup "${database}")
+    advice=$(describe_unknown_database "${database}")
     warn "database ${database} was ${advice}"
   done
+}
+
+# Warns about every difference between the restored backup and the databases that are really deployed.
+report_database_drift() {
+  local known database lost
+  create_marker_file from-backup
+  report_unknown_databases
+  if ! known=$(list_databases); then
+    warn "could not check that the databases in the backup have their data on ${HOST}. Verification will try again"
+    return 0
+  fi
   for database in ${known}; do
     if ! lost=$(list_instances_without_data "${database}"); then
       warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
@@ -86,7 +108,7 @@ is_deleted_since_backup() {
   # A database that was created after etcd was restored, for example from pgBackRest, cannot be in the backup.
   created=$(jq -r .created_at "${directory}/database.json") || abort
   created=$(date -d "${created}" +%s) || abort
-  restored=$(stat -c %Y -- "${RUN_DIR}/from-backup") || abort
+  restored=$(get_modification_time "${RUN_DIR}/from-backup") || abort
   ((created < restored)) || return 1
   is_true '.instances // [] | all(.state == "stopped")' "${directory}/database.json" || return 1
   deployed=$(list_deployed_databases) || abort

@@ -6,6 +6,7 @@
 --                event of its startup process
 --   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
 --                a transaction that Spock applies keeps the commit time of the node where it originated
+--   next_xid     the next transaction id
 --   replicas     the instances that stream from it
 --   slots        the number of its logical replication slots
 --   is_read_only refuse-writes.sql is in force
@@ -38,6 +39,7 @@ SELECT jsonb_build_object(
     AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
   'replay_wait', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
   'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+  'next_xid', pg_snapshot_xmax(pg_current_snapshot())::text::bigint,
   'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
   'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
   'is_read_only', EXISTS (SELECT FROM pg_file_settings

@@ -2,7 +2,23 @@
 
 # Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
 # through `run`.
-query_instance() { query_with_timeout 30 "$@"; }
+query_instance() { query_with_reconnect 30 "$@"; }
+
+# Like query_with_timeout, but repeats the statements while the connection to the instance in RECONNECT_TO fails, until
+# the deadline RECONNECT_UNTIL. A promotion sets both variables: its statements are safe to repeat, a network that has
+# just come back can drop connections for several seconds, and the node accepts no writes until they have succeeded.
+query_with_reconnect() {
+  local instance="$3"
+  local status connection_failed=2
+  until query_with_timeout "$@"; do
+    status=$?
+    if ((status != connection_failed)) || [[ "${instance}" != "${RECONNECT_TO:-}" ]] \
+      || ! is_before_deadline "${RECONNECT_UNTIL:-0}"; then
+      return "${status}"
+    fi
+    sleep 1
+  done
+}
 
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
 # Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
@@ -25,7 +41,7 @@ run_queries_in_one_session() {
   while shift 3 && (($# > 1)); do
     if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
   done
-  output=$(query_with_timeout "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
+  output=$(query_with_reconnect "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
     2>"${error_file}") || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
   awk -v instance="${instance}" '

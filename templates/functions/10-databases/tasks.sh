@@ -4,7 +4,7 @@
 run_api_task() {
   local method="$1" path="$2" request_file="${3:-/dev/null}"
   local response_file="${SCRATCH}/task-response" status
-  debug "run: ${method} ${RECOVERY_API}${path}"
+  log_change "${method} ${RECOVERY_API}${path}"
   : >"${response_file}"
   # The Control Plane validates a spec on every host before it responds, which can take five minutes.
   status=$(api_request 330 -X "${method}" \
@@ -154,7 +154,8 @@ describe_restore_progress() {
   local database="$1"
   local instance size
   instance=$(get_database "${database}" | jq -er '.instances[0].id') || return 0
-  size=$(timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true # fails if a file vanishes
+  # du fails if a file vanishes.
+  size=$(with_timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true
   if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
 

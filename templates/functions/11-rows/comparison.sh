@@ -77,7 +77,8 @@ plan_row_repair() {
   # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
   # Change: psql SELECT pg_current_xact_id() (an empty transaction on each primary, to read its commit clock)
   definitions="${SQL_START_COMPARISON}${SQL_SCAN_TABLES}${SQL_READ_CANDIDATES}${SQL_FIND_COMPLETE_NODE}"
-  definitions+="${SQL_FIND_UNAPPROVED}${SQL_PROVE_CHANGES}${SQL_WATCH_ROWS}${SQL_LIST_QUESTIONS}${SQL_OFFER_CHOICES}"
+  definitions+="${SQL_FIND_UNAPPROVED}${SQL_PROVE_CHANGES}${SQL_WATCH_ROWS}${SQL_LIST_QUESTIONS}"
+  definitions+="${SQL_ACCEPT_DIFFERENCES}${SQL_OFFER_CHOICES}"
   while ((status == 0)); do
     now=$(get_uptime) || abort
     seconds=$((deadline - now))
@@ -108,7 +109,7 @@ show_repair_plan() {
   local database="$1" is_final="$2"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
   local lines line
-  lines=$(jq_format_plan -r --argjson is_final "${is_final}" "${plan_file}") || return
+  lines=$(jq_format_plan -r --argjson is_final "${is_final}" "${plan_file}")
   if [[ -z "${lines}" ]]; then return 0; fi
   info "Repair plan for database ${database}:"
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"

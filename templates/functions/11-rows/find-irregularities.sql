@@ -4,6 +4,10 @@
 --   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
 --   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
 --                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
+--   timelines      the timelines that have begun during the incident or in the day before it, each with the checksum
+--                  of its history file. A node with replicas commits nothing without quorum, so that day is counted
+--                  back from its last own commit before the recovery. A sample of the commits is exact enough
+--   is_copy        its data began as a copy of another instance or of a backup
 --
 -- A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
 -- repeated commit time, typically after later times. That is only a suspicion, for these reasons:
@@ -15,6 +19,12 @@
 --   lies between the two commits.
 WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
   incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
+  outage AS (
+    SELECT coalesce((SELECT timestamp FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+        generate_series(next, greatest(next - 10000000, 3), -100) AS id,
+        pg_xact_commit_timestamp_origin(id::text::xid8::xid)
+      WHERE current_setting('track_commit_timestamp')::boolean AND roident = 0 AND timestamp < began LIMIT 1), began) AS at
+    FROM incident),
   crash AS ( -- a crash resets the statistics
     SELECT ended AS at, least(ended, greatest(began, since.at)) AS earliest,
       ended > began - interval '1 day' AS is_recent
@@ -40,6 +50,11 @@ WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity')
 SELECT jsonb_build_object(
   'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
   'recent_from', (SELECT greatest(began, at) FROM incident, since),
+  'timelines', ARRAY(SELECT jsonb_build_object('timeline', ('x' || left(name, 8))::bit(32)::int,
+      'history', encode(sha256(pg_read_binary_file('pg_wal/' || name)), 'hex'))
+    FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{8}[.]history$' AND modification > (SELECT at FROM outage) - interval '1 day'
+    ORDER BY name),
+  'is_copy', (pg_stat_file('backup_label.old', true)).size IS NOT NULL,
   'replayed', CASE
     WHEN (SELECT is_recent AND last_before IS NULL FROM crash, own)
       AND (SELECT count(*) > 1000000 FROM commits) THEN '{}'

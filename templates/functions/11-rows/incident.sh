@@ -18,11 +18,15 @@ get_incident_age() {
 # hours before it.
 get_incident_start() {
   local current first file began
-  if has_marker_file id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
+  if has_marker_file id; then
+    current=$(get_modification_time "${RUN_DIR}/id") || return
+  else
+    current=$(date +%s) || return
+  fi
   first="${current}"
   for file in plan-recovery/*-[0-9]*/id; do # this pattern avoids snapshots/, whose file system may hang
     if [[ ! -e "${file}" ]]; then continue; fi
-    began=$(stat -c %Y -- "${file}") || return
+    began=$(get_modification_time "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi
   done
   echo "${first}"

@@ -38,3 +38,12 @@ save_missing_rows_warning() {
   run mkdir -p -- plan-recovery/repairs
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
 }
+
+# Records that the promotion which began a timeline has been checked for skipped commits. `timeline` is the node's
+# scope, a slash, and the checksum of the timeline's history file. Verification compares all tables after any other
+# failover: see failovers.jq.
+record_checked_timeline() {
+  local timeline="$1"
+  # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>
+  run etcdctl_timed put "plan-recovery/timelines/${timeline}" <<<checked
+}

@@ -1,10 +1,12 @@
 # Lists each reason why the nodes of a database may have different rows, such as missed or discarded commits.
 # The input is the result of gather_row_divergence_evidence.
+include "natural-order";
+
 def describe_loss:
   if .node == .origin then "\(.node) may have lost commits of its old primary"
   else "\(.node) may have missed commits of \(.origin)" end;
 def reasons:
-  (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique[]),
+  (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique_names[]),
   (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
   (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
   (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),

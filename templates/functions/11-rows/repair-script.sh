@@ -5,7 +5,7 @@
 # Otherwise a misspelled database name would silently leave that database's rows unrepaired.
 require_valid_repair_options() {
   local flag choices choice
-  for flag in --source-of-truth --compare --rebuild; do
+  for flag in --source-of-truth --compare --rebuild --open-node; do
     choices="${OPTIONS["${flag}"]:-}"
     for choice in ${choices//,/ }; do require_known_database "${choice%=*}" "${flag}"; done
   done
@@ -44,12 +44,13 @@ may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 # Runs the repair script for a database with this script's options, and returns its exit status.
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
-  local script="${SELF%/*}/${REPAIR_SCRIPT}"
+  local script="${SELF%/*/*}/databases/repair.sh"
   local given
   local -a options=()
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
   given=$(list_given_options --address --moved --incident --verbose --wait-factor --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
+  run_child_script "repair.${database}" "${script}" --host "${HOST}" --recovery-host "${RECOVERY_HOST}" \
+    --database "${database}" "${arguments[@]}" "${options[@]}" </dev/null >&3
 }

@@ -4,10 +4,13 @@
 announce_held_nodes() {
   local holds="$1"
   local scope
-  for scope in ${holds}; do
-    announce_planned_effect "${scope}" 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
-  done
+  for scope in ${holds}; do announce_held_node "${scope}"; done
   if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
+}
+
+announce_held_node() {
+  local scope="$1"
+  announce_planned_effect "${scope}" promotes-most-advanced 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
 }
 
 # If a replica is to be promoted while other instances of its node are absent or have diverged, tells the operator that
@@ -16,8 +19,8 @@ announce_promotion_data_loss() {
   local verdict="$1"
   local line
   line=$(jq -r 'select(.outcome == "promote") | (.left_out + .outdated | map(.host) | select(. != [])) as $hosts
-    | "\(.scope) gets a primary on \(.winner.host), without the commits that only "
-      + "\($hosts | join(", ")) has"' <<<"${verdict}")
+    | "\(.scope) promotes:\(.winner.host):\($hosts | join(",")) gets a primary on \(.winner.host), "
+      + "without the commits that only \($hosts | join(", ")) has"' <<<"${verdict}")
   announce_planned_effects "${line}"
 }
 
@@ -26,18 +29,27 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_planned_effect "${scope}" 'resumes replication with any other node that is back'
+    announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
   done
   if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
 }
 
 announce_pending_promotions() {
   local records="$1"
-  local holds rejoining
+  local holds chosen scope rejoining
   holds=$(list_active_promotion_holds "${records}")
-  announce_held_nodes "${holds}"
+  for scope in ${holds}; do
+    chosen=$(jq -r --arg scope "${scope}" --arg named "${OPTIONS[--promote]:-}" \
+      'first(.instances[] | select(.scope == $scope and IN(.id; $named / "," | .[])).id)' <<<"${records}")
+    if [[ -n "${chosen}" ]]; then
+      announce_planned_effect "${scope}" "promotes:${chosen}" "has no primary. ${chosen} is promoted, as --promote asks"
+    else
+      announce_held_node "${scope}"
+    fi
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(.) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
+    | "\(.) replica-rejoins:\($host) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
   announce_planned_effects "${rejoining}"
 }

@@ -2,8 +2,9 @@
 # make Patroni rewind the others and discard their newer commits. So the winner must have the latest commits of every
 # other instance. The node waits for an absent instance, except in three cases: its host is destroyed, the operator has
 # given --promote, or its host is fenced and a survivor has all the WAL that the old primary had reported to etcd.
-# Reads the node, and then the query results from its instances. Prints the node with the first `outcome` that applies
-# from the list at the end. `missing` has the instances that cause the outcome. $named is the value of --promote.
+# Reads the node, and then the query results from its instances and the servers that are running the old cluster. Prints
+# the node with the first `outcome` that applies from the list at the end. `missing` has the instances that cause the
+# outcome. $named is the value of --promote.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
@@ -57,8 +58,17 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   | {winner: ., outdated: list_outdated($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best
 
-| $node + {$answered, $returning, left_out: ($others | map(select(.is_registered | not)))} + $best + first(
+# A comparison that has failed is tried again before anybody has to choose, and before any data is set aside.
+| any($answered[] as $one | $answered[] | select(.id != $one.id and .state.commits) | . as $other
+  | $one | has("contains:\($other.id)"); not) as $is_uncompared
+
+# $complete has the commits of every other instance that has answered, so it is safe to suggest.
+| ($candidates | map(select(all(.outdated[]; is_comparable | not)))[0].winner.id) as $complete
+
+| $node + {$answered, $returning, $complete, old_cluster: $answers.old_cluster}
+  + {left_out: ($others | map(select(.is_registered | not)))} + $best + first(
   outcome("lost";       all($instances[]; .state == null and (is_expected | not) and is_destroyed); []),
+  outcome("two-clusters"; $answers.old_cluster > ""; []),
   outcome("paused";     $node.is_paused and all($answered[]; .state.is_primary | not)
                           and all($starting[]; .is_registered); $absent),
   outcome("absent";     any($absent[]; is_fenced($node) | not); $absent),
@@ -71,5 +81,6 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   outcome("diverged";   $best.outdated != [] and $chosen == null; []),
   outcome("promote";    true; []))
 | .may_settle = (.outcome == "starting" or (.outcome == "unanswered" and ($chosen | is_expected))
+  or ((.outcome | IN("diverged", "promote")) and .outdated != [] and $is_uncompared)
   or (.outcome == "replaying"
     and all($replaying[]; .state.replay_wait | . != "RecoveryApplyDelay" and . != "RecoveryPause")))

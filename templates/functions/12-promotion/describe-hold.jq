@@ -1,6 +1,6 @@
 # Reads the result of decide-hold.jq, which says whether a node without a primary can get one. Prints messages for the
 # operator: which instance is promoted, or why the node stays read-only and what to do next. --replace is suggested only
-# for the hosts in $replaceable, which are not known to be up.
+# for the hosts in $replaceable, which are not known to be up. describe-choice.jq describes the outcome `diverged`.
 def names: map("\(.id) on \(.host)") | join(", ");
 def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
@@ -11,18 +11,16 @@ def describe_wait: {RecoveryApplyDelay: "it is delayed by recovery_min_apply_del
   RestoreCommand: "it is waiting for its restore_command, so check its backup repository"}[.state.replay_wait // ""]
   // "it is still replaying";
 
-if .outcome == "lifted" then empty
+if .outcome | IN("lifted", "diverged") then empty
 elif .outcome == "promote" then
   "Promoting \(.winner | describe)",
   (select(.is_strictly_synchronous and (.answered | length) == 1)
     | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
   (.left_out | select(. != []) | "At risk: any commit that only \(names) has"),
   (.outdated | select(. != []) | "Data loss: \(describe_loss)")
-elif .outcome == "diverged" then
-  "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
-  "  \(.answered[] | describe)",
-  "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-  "  \(.outdated | describe_loss)"
+elif .outcome == "two-clusters" then
+  "WARNING: \(.scope) stays read-only, because the old cluster is running on \(.old_cluster / " " | join(", ")), and may have a primary of its own",
+  "  Run bash recover.sh on those hosts now, or power them off"
 elif .outcome == "lost" then
   "\(.scope) has no instance left, and is dropped from its database when its hosts are removed"
 elif .outcome == "paused" then
@@ -32,7 +30,7 @@ elif .outcome == "replaying" then
   (.scope as $scope | .missing[]
     | "WARNING: \($scope) stays read-only, because \([.] | names) may have WAL left to apply: \(describe_wait)",
     "  Run bash recover.sh again when its replay has finished. To make it apply all of its WAL now and promote it: bash recover.sh --promote \(.id)"),
-  (select(.answered != []) | "  To promote another instance: bash recover.sh --promote \(.answered[0].id)",
+  (select(.complete) | "  To promote another instance: bash recover.sh --promote \(.complete)",
     "  \(.missing | describe_loss)")
 elif .outcome == "elsewhere" then
   "WARNING: \(.scope) stays read-only, because \($host) has no instance of \(.database), and so cannot query it",
@@ -44,7 +42,7 @@ elif .outcome == "starting" then
   (.missing[] as $silent
     | "WARNING: \(.scope) stays read-only, because \([$silent] | names) has not answered. Check its Patroni log"),
   "  Once it runs, run bash recover.sh on its host",
-  (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
+  (select(.complete) | "  To promote without it: bash recover.sh --promote \(.complete)",
     "  \(.missing | describe_loss)")
 elif .answered == [] and all(.missing[]; .host == $host) then
   "WARNING: \(.scope) has no data on \($host). If its disk is only unmounted, mount it and run bash recover.sh again"

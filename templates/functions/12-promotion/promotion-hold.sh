@@ -7,46 +7,24 @@
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Blocks promotions in each node with replicas whose restored Patroni leader key may be out of date. The key is trusted
-# only if the primary's host is still running, and the restored data is current. The data counts as current if this
-# host's etcd was running when quorum was lost, and the operator has ruled out a network partition.
+# Applies the restore plan's rule for promotions to each node with replicas. Under `hold-all`, every node is held. Under
+# `keep-primaries`, a node is held unless its primary is on a host that the check has found to have kept running.
 block_unsafe_promotions() {
-  local nodes node leader_host lost_hosts=''
+  local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
+  lost_hosts="${lost_hosts// /,}"
   nodes=$(get_nodes_with_replicas)
   if [[ -z "${nodes}" ]]; then return 0; fi
   if ! has_marker_file nodes; then record_restored_leaders <<<"${nodes}"; fi
-  if is_restored_data_current; then lost_hosts=$(list_lost_hosts | paste -sd ','); fi
   while read -r node; do
     leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
-    if ! is_restored_data_current; then
+    if [[ "${RESTORE[rule]}" == 'hold-all' ]]; then
       block_node_promotion "${node}" ''
-    elif has_host_kept_running "${leader_host}" "${lost_hosts}"; then
+    elif is_listed "${leader_host:-none}" "${RESTORE[runningHosts]}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
     elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
       block_node_promotion "${node}" "${lost_hosts}"
     fi </dev/null
   done <<<"${nodes}"
-}
-
-is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
-
-# Succeeds if a host can be assumed to have kept running through the incident. It must not be among the lost hosts. A
-# client host's Control Plane must also be listening, because otherwise the machine may have rebooted or been replaced.
-has_host_kept_running() {
-  local host="$1" lost_hosts="$2"
-  if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
-  ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
-}
-
-# Prints the fenced servers, and the client hosts whose machine does not answer. A client host needs no fencing, because
-# Patroni demotes a primary with replicas when it loses contact with etcd. The Control Plane enables Patroni's failsafe
-# mode, which would prevent that, only for nodes without replicas.
-list_lost_hosts() {
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
-  done
-  list_unresponsive_hosts "${CLIENTS[*]}"
 }
 
 # Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
@@ -58,7 +36,7 @@ record_restored_leaders() {
 }
 
 # Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
-# hosts from list_lost_hosts as fenced, because a later promotion need not wait for those, as in an ordinary failover.
+# plan's lost hosts as fenced, because a later promotion need not wait for those, as in an ordinary failover.
 # If Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can
 # confirm that the primary is gone.
 block_node_promotion() {
@@ -81,6 +59,16 @@ del --prefix /patroni/${scope}/members/
 
 END
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
+}
+
+# Makes a held node wait for its instances on fenced hosts too. Those hosts have been running the old cluster, so a
+# surviving replica that had caught up before the incident may no longer have every commit.
+wait_for_fenced_instances() {
+  local scope="$1" verdict="$2"
+  local record
+  record=$(jq -c 'select(.fenced != []) | {fenced: [], was_paused}' <<<"${verdict}")
+  # Change: etcdctl put plan-recovery/holds/<node> ...
+  if [[ -n "${record}" ]]; then run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"; fi
 }
 
 # Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
@@ -138,7 +126,7 @@ delete_promotion_hold_record() {
 # Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
 list_recorded_promotion_holds() {
   local records="$1"
-  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
 # Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can

@@ -32,7 +32,7 @@ lift_promotion_holds() {
 # others. A node's instances are queried immediately before its promotion, so the decision never rests on old answers.
 promote_held_nodes_when_ready() {
   local scopes="$1"
-  local scope verdict fields outcome may_settle waiting deadline next_report
+  local scope verdict fields outcome may_settle old_cluster waiting deadline next_report
   deadline=$(get_deadline "${DEADLINE_FRESH}")
   next_report=$(($(get_uptime) + 5))
   while true; do
@@ -50,6 +50,13 @@ promote_held_nodes_when_ready() {
         lifted) remove_stale_promotion_hold "${scope}" ;;
         promote) promote_chosen_instance "${scope}" "${verdict}" ;;
         lost) ;;
+        two-clusters)
+          old_cluster=$(jq -r .old_cluster <<<"${verdict}")
+          record_event split-brain hosts="${old_cluster}"
+          # Rarely: the old cluster is running
+          wait_for_fenced_instances "${scope}" "${verdict}"
+          HELD_NODES+=("${scope}")
+          ;;
         *) HELD_NODES+=("${scope}") ;;
       esac
     done
@@ -66,7 +73,7 @@ promote_held_nodes_when_ready() {
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_pending_promotions() {
   local records="$1"
-  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V
 }
 
 # Queries the instances of a node whose promotion is blocked by a hold, and decides whether one can be promoted. Prints
@@ -79,9 +86,22 @@ decide_held_node_promotion() {
     echo '{"outcome":"lifted"}'
     return
   fi
-  answers=$(query_held_node_instances "${scope%%:*}" "${node}")
+  # The two stages of this pipeline run at the same time, so looking for the old cluster does not delay a promotion.
+  answers=$(describe_old_cluster | {
+    query_held_node_instances "${scope%%:*}" "${node}" </dev/null
+    cat
+  })
   jq_decide_hold -nc --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" --arg named "${OPTIONS[--promote]:-}" \
     <<<"${node} ${answers}"
+}
+
+# Prints, as JSON, the servers that are running the old cluster. A node may have a primary there, and a promotion here
+# would give it a second one.
+describe_old_cluster() {
+  local voters hosts
+  voters=$(retry_once list_voting_members | cut -d ' ' -f 1) || die_etcd_unreadable
+  hosts=$(list_old_cluster_hosts "${voters}" 0.3)
+  echo "{\"old_cluster\": \"${hosts}\"}"
 }
 
 # Gathers the facts that decide which instance of a held node to promote, and prints them as JSON. For a stopped
@@ -121,10 +141,14 @@ query_held_node_instances() {
 # may have additional commits is quarantined first.
 promote_chosen_instance() {
   local scope="$1" verdict="$2"
-  local fields winner record is_replaying may_lag instances instance host elsewhere=''
-  fields=$(jq -r '(.left_out + .outdated != []) as $may_lag | .winner
-    | "\(.id) \(.state.is_replaying) \($may_lag) \(.state | {timeline, position, history})"' <<<"${verdict}")
-  read -r winner is_replaying may_lag record <<<"${fields}"
+  local fields winner winner_host without record is_replaying may_lag instances instance host elsewhere=''
+  fields=$(jq -r '(.left_out + .outdated | map(.id)) as $without | .winner
+    | [.id, .host, .state.is_replaying, $without != [], (.state | {timeline, position, history}), $without[]]
+    | map(tostring) | join(" ")' <<<"${verdict}")
+  read -r winner winner_host is_replaying may_lag record without <<<"${fields}"
+  # shellcheck disable=SC2034  # read by query_with_reconnect
+  local RECONNECT_TO="${winner}" RECONNECT_UNTIL
+  RECONNECT_UNTIL=$(get_deadline "${DEADLINE_FRESH}")
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
@@ -155,6 +179,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
   fi
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+  record_event promoting node="${scope}" instance="${winner}" host="${winner_host}" without="${without}"
   set_patroni_leader_key "${scope}" "${winner}"
   start_job make_promoted_node_writable "${scope}"
 }
@@ -163,6 +188,11 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
 report_promotion_decision() {
   local verdict="$1"
   local absent replaceable line
+  # Rarely: each of a node's instances has commits of its own
+  if is_true '.outcome == "diverged"' <<<"${verdict}"; then
+    report_diverged_instances "${verdict}"
+    return
+  fi
   if can_prompt_operator; then announce_promotion_data_loss "${verdict}"; fi
   absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${verdict}")
   replaceable=$(query_each_in_parallel "${absent}" print_host_if_removable)

@@ -116,7 +116,7 @@ move_diverged_pgdata_aside() {
   fi
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
-  run sync -- "${directory}"
+  run flush_to_disk "${directory}"
 }
 
 # Warns that rows may be missing, and saves the warning in etcd, so that verification on the recovery host reports it.

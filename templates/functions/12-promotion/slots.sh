@@ -100,18 +100,22 @@ set_read_only() {
 # only afterwards, and stays read-only if a step fails.
 make_promoted_node_writable() {
   local scope="$1"
-  local database="${scope%%:*}" record fields missing may_lag instances name primary standbys sql instance
+  local database="${scope%%:*}" record fields missing may_lag instances name primary history standbys sql instance
   record=$(get_promotion_progress "${scope}")
   fields=$(jq -r 'values | select(.is_promoted | not)
     | "\([.peers | to_entries[] | select(.value.has_slot | not).key]) \(.may_lag) \(.read_only | join(" "))"' <<<"${record}")
   if [[ -z "${fields}" ]]; then return 0; fi
   read -r missing may_lag instances <<<"${fields}"
-  name=$(get_database "${database}" | jq -r .spec.database_name) || die_database_unreadable "${database}"
+  name=$(retry_once get_database "${database}" | jq -r .spec.database_name) || die_database_unreadable "${database}"
   if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
   fi
-  read -r _ primary standbys <<<"${LAST_STATE}"
+  read -r _ primary history standbys <<<"${LAST_STATE}"
+  record_event promoted node="${scope}" instance="${primary}"
+  # shellcheck disable=SC2034  # read by query_with_reconnect
+  local RECONNECT_TO="${primary}" RECONNECT_UNTIL
+  RECONNECT_UNTIL=$(get_deadline "${DEADLINE_FRESH}")
   sql=$(sql_create_parked_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet
   # Change: psql SELECT pg_create_logical_replication_slot(...)
@@ -127,6 +131,7 @@ make_promoted_node_writable() {
     set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
       'start it, then run this script again'
   done
+  record_checked_timeline "${scope}/${history}" # resume_subscribers looks for the commits that this promotion skips
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
   save_promotion_progress "${scope}" "${record}"
   info "${primary} is now the primary of ${scope}"
@@ -135,13 +140,13 @@ make_promoted_node_writable() {
   fi
 }
 
-# Prints `primary INSTANCE STANDBYS` once the instance in Patroni's leader key has left recovery. STANDBYS is empty
-# unless commits are waiting for a synchronous standby.
+# Prints `primary INSTANCE HISTORY STANDBYS` once the instance in Patroni's leader key has left recovery. HISTORY is the
+# checksum of its timeline's history file. STANDBYS is empty unless commits are waiting for a synchronous standby.
 probe_primary() {
   local scope="$1"
   local leader
   leader=$(get_record "/patroni/${scope}/leader") || return
   ask_instances 30 "${scope%%:*}" postgres "${leader:-none}" state "${SQL_INSTANCE_STATE}" \
     | jq -r 'keys[0] as $leader | .[].state
-      | if .is_primary then "primary \($leader) \(.awaited_standbys // "")" else "not promoted" end'
+      | if .is_primary then "primary \($leader) \(.history) \(.awaited_standbys // "")" else "not promoted" end'
 }

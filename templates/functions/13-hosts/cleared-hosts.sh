@@ -55,7 +55,7 @@ announce_dropped_instances() {
   if [[ -z "${work}" ]]; then return 0; fi
   directories=$(list_dropped_instance_directories "${records}")
   announce_old_instances "${directories}"
-  announce_planned_effect "${HOST}" 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
+  announce_planned_effect "${HOST}" ready-for-copies 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
 }
 
 move_dropped_instances_aside() {

@@ -8,11 +8,13 @@
 # the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
 make_credentials_synchronous() {
   local owner="${OWNER/#reference/--reference=.}"
+  # When: the host has no certificates
   if [[ ! -e certificates ]]; then
     run mkdir -- certificates
     # Change: chown ... certificates (an empty directory, for the Control Plane to fill)
     run chown "${owner}" -- certificates
   fi
+  # When: the host has no generated.config.json
   if [[ ! -e generated.config.json ]]; then
     # Change: write ./generated.config.json (a placeholder, for the Control Plane to fill)
     run write_file ./generated.config.json <<<'{}'
@@ -33,4 +35,4 @@ advise_flushing_credentials() {
 }
 
 # Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
-flush_credentials() { run sync -- generated.config.json certificates/* certificates .; }
+flush_credentials() { run flush_to_disk generated.config.json certificates/* certificates .; }

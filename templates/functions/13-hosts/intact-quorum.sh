@@ -33,7 +33,7 @@ require_no_split_cluster() {
   for host in "${OTHER_SERVERS[@]}"; do
     if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
       die 78 "${host} is not a voting member, so a recovery may be unfinished" \
-        'finish it with the recover.sh at the top of the bundle that began it'
+        'finish it with the recover.sh of the bundle that began it'
     fi
     if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
     other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id) \

@@ -67,8 +67,9 @@ verify_rejoined_server() {
 
 report_split_brain() {
   local host="$1"
+  record_event split-brain hosts="${host}"
   warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
 }
 
 # Warns if this host has too little disk space for the instances that it will get back. Their sizes were recorded when
@@ -78,8 +79,9 @@ check_disk_space_for_instances() {
   needed=$(get_keys_below plan-recovery/removed/ \
     | jq --arg host "${HOST}" '[.[] | (.size // 0) * (.hosts[$host].instances | length)] | add // 0 | . / 1048576 | ceil')
   directory=$(get_instance_parent_directory)
-  free=$(df --output=avail --block-size=1M -- "${directory}" | tail -n 1)
+  free=$(get_free_space "${directory}")
+  free=$((free / 1024))
   if ((needed > free)); then
-    warn "the databases of ${HOST} need ${needed} MB, but ${directory} has ${free// /} MB free. Make room before they are copied"
+    warn "the databases of ${HOST} need ${needed} MB, but ${directory} has ${free} MB free. Make room before they are copied"
   fi
 }

@@ -24,7 +24,7 @@ announce_old_instances() {
   local directories="$1"
   local directory
   while IFS= read -r directory && [[ -n "${directory}" ]]; do
-    announce_planned_effect "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
+    announce_planned_effect "${directory##*/}" set-aside 'has been dropped. Its data here is set aside, not deleted'
   done <<<"${directories}"
 }
 
@@ -32,10 +32,10 @@ announce_old_instances() {
 # a host, so every instance directory here belongs to a dropped instance, and is moved aside.
 announce_joining_as_new_host() {
   local directories
-  if has_generated_config .; then announce_planned_effect "${HOST}" 'has old Control Plane data, which is set aside'; fi
+  if has_generated_config .; then announce_planned_effect "${HOST}" set-aside 'has old Control Plane data, which is set aside'; fi
   directories=$(list_instance_directories)
   announce_old_instances "${directories}"
-  announce_planned_effect databases "are not interrupted. Copying their instances to ${HOST} is a later step"
+  announce_planned_effect databases uninterrupted "are not interrupted. Copying their instances to ${HOST} is a later step"
 }
 
 set_old_instances_aside() {

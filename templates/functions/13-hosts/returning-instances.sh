@@ -2,7 +2,7 @@ announce_returning_instances() {
   local records consequences
   records=$(read_etcd_database_state)
   consequences=$(jq -r --arg host "${HOST}" \
-    '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
+    '.instances[] | select(.host == $host).scope | "\(.) keeps-instance:\($host) keeps its instance on \($host)"' <<<"${records}")
   announce_planned_effects "${consequences}"
   announce_restart_for_new_addresses
   announce_dropped_instances "${records}"
@@ -10,5 +10,5 @@ announce_returning_instances() {
 }
 
 announce_restart_for_new_addresses() {
-  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" 'restarts its database instances with the new addresses'; fi
+  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" restarts-instances 'restarts its database instances with the new addresses'; fi
 }

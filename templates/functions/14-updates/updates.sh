@@ -136,6 +136,6 @@ cancel_task() {
 announce_task_cancellation() {
   local database="$1"
   if ! is_cancelling "${database}"; then return 0; fi
-  announce_planned_effect "${database}" 'has its running tasks cancelled'
+  announce_planned_effect "${database}" tasks-cancelled 'has its running tasks cancelled'
   add_irreversible_effect "cancelling the tasks of ${database}"
 }

@@ -88,6 +88,7 @@ delete_database() {
   require_unchanged_spec "${database}"
   delete_host_cleared_records "${hosts}"
   add_to_summary "Dropping: database ${database}"
+  record_event deleting database="${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then save_database_restore_request "${database}"; fi
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
@@ -98,7 +99,7 @@ delete_database() {
   drop_lost_resources_from_etcd "${database}"
   delete_database_through_api "${database}"
   add_to_summary "Dropped: database ${database}"
-  log "Dropped: database ${database}"
+  record_event deleted database="${database}"
   nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
   remove_holds_of_dropped_nodes "${database}" "${nodes}"
   if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then

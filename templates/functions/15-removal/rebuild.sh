@@ -21,7 +21,7 @@ warn_if_node_already_rebuilt() {
   node=$(get_node_from_option --rebuild "${database}")
   if [[ -z "${node}" ]]; then return 0; fi
   warn "${database}:${node} has been rebuilt before, so --rebuild is ignored. To rebuild it again, first run: \
-rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
+rm -f ${DATA_DIR@Q}/${RUN_DIR}/dropped.${database}.${node}"
 }
 
 # Succeeds if a node that --rebuild names has been dumped to a file, and is no longer in the database's spec. A dump
@@ -61,9 +61,10 @@ require_room_for_dump() {
   local database="$1"
   local needed free
   needed=$(get_disk_usage "${database}" | jq 'map(.size) | max // 0 | . * 2 / 1048576 | ceil')
-  free=$(df --output=avail --block-size=1M -- "${DATA_DIR}" | tail -n 1)
+  free=$(get_free_space "${DATA_DIR}")
+  free=$((free / 1024))
   if ((needed == 0 || needed > free)); then
-    die 78 "a dump of database ${database} may not fit into the ${free// /} MB that are free in ${DATA_DIR}" \
+    die 78 "a dump of database ${database} may not fit into the ${free} MB that are free in ${DATA_DIR}" \
       "check that its nodes answer, and make room for twice their size, ${needed} MB"
   fi
 }
@@ -98,7 +99,7 @@ dump_node_before_rebuild() {
     die 75 "could not dump ${database}:${node}, so it accepts writes again" \
       'correct the error above, then run this script again'
   fi
-  run sync -- "${dump_file}"
+  run flush_to_disk "${dump_file}"
   run touch -- "${RUN_DIR}/dumped.${database}.${node}"
 }
 

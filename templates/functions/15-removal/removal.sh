@@ -87,8 +87,8 @@ exit_if_host_removed() {
 select_lost_hosts() {
   local named_hosts="$1"
   jq -r --arg named "${named_hosts}" '
-    $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique | join(",")' \
-    <<<"${HOST_ENTRIES}"
+    $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique[]' \
+    <<<"${HOST_ENTRIES}" | sort -V | paste -sd ,
 }
 
 # Requires that each database can drop its lost instances and has comparable survivors, and that an option names any
@@ -98,47 +98,37 @@ select_lost_hosts() {
 plan_lost_host_removals() {
   local lost_hosts="$1"
   local database directory hosts lost
-  local -a promoting=()
+  local -a promoting=() without_data=()
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
     hosts=$(jq -r --arg lost "${lost_hosts}" '
       [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
-      | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
+      | map(select(IN($lost / "," | .[]))) | unique[]' "${directory}/database.json" | sort -V | paste -sd ,)
     if [[ -z "${hosts}" ]] && has_node_on_other_hosts "${database}" "${HOST}"; then continue; fi
     # If this host is a new machine, etcd still lists instances here whose data is gone. They would make the update
     # fail, so this host has to leave the database too.
     lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
-      warn "database ${database} has no data on ${HOST}, so ${HOST} is removed from that database too. If a disk is only unmounted, mount it first"
       hosts+="${hosts:+,}${HOST}"
     fi
     if is_database_being_deleted "${database}" || ! has_node_on_other_hosts "${database}" "${hosts}"; then
       DELETIONS+=("${database}")
     elif [[ -n "${hosts}" ]]; then
+      if [[ -n "${lost}" ]]; then without_data+=("${database}"); fi
       plan_removal "${database}" "${hosts}" 'add --also'
       if is_awaiting_promotion "${database}"; then promoting+=("${database}"); else REMOVALS+=("${database}"); fi
     fi
+  done
+  require_data_lost_for_good "${without_data[@]}"
+  for database in "${without_data[@]}"; do
+    warn "database ${database} has no data on ${HOST}, so ${HOST} is removed from that database too"
   done
   require_consent_to_delete "${DELETIONS[@]}"
   for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
   require_comparable_survivors "${REMOVALS[@]}"
   REMOVALS+=("${promoting[@]}") # Databases that still lack a primary are waited for and compared later.
-}
-
-# Exits if only some of this host's instances of a database have lost their data. Removing a host from a database drops
-# all of its instances there, which would include the intact ones.
-require_all_instances_lost() {
-  local database="$1" lost="$2"
-  local directory="${SHARED_SCRATCH}/databases/${database}"
-  local intact
-  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
-    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
-  if [[ -n "${intact}" ]]; then
-    die 78 "the data of ${lost} is missing on ${HOST}, but the data of ${intact} is still there" \
-      'mount the missing disk, then run this script again'
-  fi
 }
 
 # Plans and validates the removal of hosts from one database. Writes the plan to removal-plan.json (see
@@ -324,12 +314,14 @@ send_host_removal_update() {
   save_placement_of_removed_hosts "${database}"
   dropped=$(assess_host_removal "${database}" '.dropped[]')
   require_hosts_still_down "${lost_hosts}"
+  require_old_machines_off "${lost_hosts}"
   delete_host_cleared_records "${hosts}"
   add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
+  record_event dropping database="${database}" nodes="${nodes}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
   add_to_summary "Dropped: ${dropped//$'\n'/$'\n'Dropped: }"
-  log "Dropped: ${dropped//$'\n'/; }"
+  record_event dropped database="${database}" nodes="${nodes}"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   # Rarely: Spock spells the database's name differently
@@ -387,6 +379,7 @@ remove_host_from_cluster() {
     (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_with_retry_status "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
+    record_lost_set_up "${host}"
     # Change: etcdctl del plan-recovery/retired/${host}
     run etcdctl_timed del "plan-recovery/retired/${host}"
     # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}

@@ -1,6 +1,8 @@
 # Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
 # no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
-# for --apply, and `is_settled`, which is false if waiting and checking again could change the result.
+# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. Its
+# `failovers` are those that call for a comparison of all tables.
+include "failovers";
 include "rules";
 
 def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
@@ -29,6 +31,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
     "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
   $health[], (select($is_verdict) | unfinished_rules)] as $basics
 | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
+  failover_rules, etcd_member_rules,
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
   ($replicas[] | snapshot_rules($db)),
   (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
@@ -55,6 +58,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
     ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
     ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
   actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
+  failovers: [select($is_comparable) | list_unchecked_failovers($primaries)[].key],
   is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
   has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
 }

@@ -1,6 +1,10 @@
 # Formats an array of database reports as a table, with one line for each finding. Remarks below the table name the
-# databases whose rows were not compared, because `ok` alone would not reveal that.
-sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
+# databases whose rows were not compared, because `ok` alone would not reveal that, and say how to accept findings.
+include "natural-order";
+
+sort_by(.id | natural_key) | (.[].findings[] | select(.is_accepted).text) |= "accepted: \(.)"
+| map(select(.has_uncompared_rows)) as $uncompared
+| map(select(.acceptance_id and all(.findings[].status; IN("broken", "unknown") | not))) as $acceptable
 | [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
   (.[] | [.id, .status, .counts[], .findings[0].text // "nothing"],
     (.findings[1:][] | ["", "", "", "", "", .text]))]
@@ -8,4 +12,5 @@ sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
 | (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
   ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
   ($uncompared | map(select(.status == "ok").id) | select(. != [])
-    | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")
+    | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
+  ($acceptable[] | "Only if \(.id) is to stay as the table describes it, accept that with: bash recover.sh --accept \(.acceptance_id)")

@@ -16,7 +16,8 @@ gather_database_facts() {
   fi
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
   { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
-  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+  # --skip-verification never applies to the check that lets a new node open to clients.
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then
     echo "${facts}" '{"obstacle": "skipped"}'
     return
   elif ! can_query_database - <<<"${description}"; then

@@ -2,7 +2,7 @@
 
 report_databases() {
   local reports="$1"
-  local table line summary
+  local table line events summary
   if [[ -z "${reports}" ]]; then
     advise 'The cluster has no databases'
     add_to_summary 'Databases: none'
@@ -10,6 +10,10 @@ report_databases() {
   fi
   table=$(jq_format_database_table -sr <<<"${reports}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  if ! is_dry_run; then
+    events=$(jq_list_database_events -c <<<"${reports}")
+    record_events "${events}"
+  fi
   summary=$(jq_summarize_databases -sr <<<"${reports}")
   add_to_summary "${summary}"
 }
@@ -19,7 +23,8 @@ require_healthy_databases() {
   local reports="$1"
   local lists broken unverified unfinished
   lists=$(jq -sr 'def having(finding): map(select(any(.findings[]; finding)).id) | sort | join(",");
-    [having(.status == "broken"), having(.status == "unknown"), having(true)] | join(";")' <<<"${reports}")
+    [having(.status == "broken"), having(.status == "unknown"), having(.is_accepted | not)] | join(";")' \
+    <<<"${reports}")
   IFS=';' read -r broken unverified unfinished <<<"${lists}"
   if [[ -n "${broken}${unverified}" ]]; then log "The facts behind the table of databases: ${reports//$'\n'/ }"; fi
   if [[ -n "${broken}" ]]; then

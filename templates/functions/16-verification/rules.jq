@@ -8,6 +8,7 @@
 #   note       rows may be missing even after the remedy, so this text is saved as a repair note for the operator
 #   action     what the script does about the finding with --apply
 include "etcd-servers";
+include "failovers";
 include "reasons";
 
 def rule($rule; $status; condition; cause; remedy):
@@ -44,12 +45,12 @@ def silent_instance_rules($db): first(
     "\(.id) had failed before the recovery"; empty),
   rule("no-data"; "broken"; IN(.id; $db.without_data[]?); "\(.id) has no data on \(.host)";
     "mount its disk, or " + if any($db.instances[]; .state.is_primary)
-      then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
+      then "if that is lost for good, rebuild it with bash recover.sh --data-lost \($db.id)" else "restore a database backup" end),
   (.id as $id | rule("name-unresolved"; "broken"; IN($id; $db.unresolved[]?);
     "\($id) is running on \(.host), but its name does not resolve, so no other node can replicate from it";
     $db.run.restart | sub("INSTANCE"; $id))),
   rule("paused"; "broken"; $db.nodes[.node].is_paused;
-    "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),
+    "\(.id) does not answer, and a paused Patroni does not start Postgres"; "resume it on \(.host) (see Resuming Patroni in no-primary.md)"),
   rule("no-answer"; "unknown"; .status | IN("available", "backing_up");
     "could not query \(.id) from \($db.run.host)"; "plan-recovery/log says why"),
   rule("instance-down"; "broken"; true;
@@ -170,6 +171,17 @@ def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.
       "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
       + {note: "\(.node) may have discarded transactions without logging them"};
 
+def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
+  "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh");
+
+# The scripts do not end a pause, because whoever began it may still be working on the instances.
+def failover_rules: . as $db
+  | (.nodes[] | rule("failover-paused"; "at risk"; .is_paused;
+      "Patroni is paused on \(.name), so it would neither fail over nor restart Postgres";
+      "when the maintenance is over, resume it on \(.hosts[0]) (see Resuming Patroni in no-primary.md)")),
+    (.instances[] | rule("replica-never-promoted"; "at risk"; .state.is_primary == false and .refuses_failover;
+      "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml"));
+
 def takeover_rules($db; $primary):
   ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
     - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
@@ -199,14 +211,14 @@ def unfinished_rules: . as $db
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
     rule("promotion-unfinished"; "unknown"; .is_promoting;
       "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
-    rule("no-backup"; "to do"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
+    rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
   ((.removed_hosts - .postponed_hosts)[]
     | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
   (.postponed_hosts[]
     | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
 def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
-  | rule("unused-slot"; "to do"; IN($primaries[].spock.subscriptions[$node].slot) | not;
+  | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
     "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
 
 def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
@@ -233,6 +245,8 @@ def is_compared: .comparison.mode == "apply"
 
 def list_reasons_to_compare($primaries; $notes): .id as $id
   | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
+    (list_unchecked_failovers($primaries) | unique_by(.node)[]
+      | "Patroni has failed over on \(.node) by itself, which can skip commits"),
     (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
 # The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.

@@ -12,10 +12,13 @@ input as $database | $database as {$id, $spec} | input as {$etcd, $run}
     has_backups: ((.backup_config // $spec.backup_config) != null),
     is_held: ($etcd.holds | has($scope)), is_promoting: ($etcd.promotions | has($scope)),
     is_paused: ($etcd.patroni["\($scope)/config"].pause == true),
+    leaders: ([$etcd.patroni["\($scope)/history"][]? | select(.[4]) | {"\(.[0] + 1)": .[4]}] | add),
+    checked_timelines: [$etcd.timelines | keys[] | select(startswith("\($scope)/")) | ltrimstr("\($scope)/")],
     is_closed: IN(.name; $database | list_closed_nodes($removal)[]),
     lacks_backup: IN(.name; $removal.first_backups[]?)};
   def instance: {id, host: .host_id, node: .node_name, status: .state, error, first: $earlier.instances[.id].first,
     is_registered: ($etcd.patroni["\($id):\(.node_name)/members/\(.id)"] != null),
+    refuses_failover: ($etcd.patroni["\($id):\(.node_name)/members/\(.id)"].tags.nofailover == true),
     is_quarantined: IN(.id; $etcd.quarantine[].id)};
 $spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
 {$id, $run, name: $spec.database_name, state: $database.state,
@@ -25,5 +28,7 @@ $spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
   postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
   is_being_rebuilt: ($removal.closed[0] != null),
   notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
-  verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished}),
+  verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished,
+    choices: [.plan_id, .questions[]?.choices[]?.id | values]}),
+  accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
   accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}

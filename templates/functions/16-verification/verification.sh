@@ -11,22 +11,25 @@ verify_databases() {
     run_verification_actions "${REPORTS}"
   fi
   compare_rows_where_needed apply
+  record_compared_failovers
+  mark_accepted_findings apply
+  save_changed_acceptances
   report_databases "${REPORTS}"
   require_healthy_databases "${REPORTS}"
 }
 
-# Checks each database, and prints a JSON report with its status and problems. After a restore from a backup, that
-# includes databases that are deployed but missing from the backup.
+# Checks each database, and prints a JSON report with its status and problems. If the restored data may be out of
+# date, that includes databases that are deployed but missing from it.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
   wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
   chosen="${chosen:-${LAST_STATE}}"
   if [[ -n "${chosen}" ]]; then check_databases_until_stable "${chosen}" verdict "${DEADLINE_FRESH}"; fi
-  has_marker_file from-backup || return 0
+  may_have_missed_changes || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
-    advice=$(describe_database_not_in_backup "${database}")
+    advice=$(describe_unknown_database "${database}")
     jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
       | jq_assess_database -sc
   done
@@ -71,15 +74,16 @@ check_databases_until_stable() {
 # the etcd records and this run's options, followed by the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
-  local voters restart context batch failed='' source=''
+  local voters unknown_for restart context batch failed='' source=''
   voters=$(list_voting_members) || die_etcd_unreadable
+  unknown_for=$(get_seconds_until_members_are_known "${voters}" "${records}")
   restart=$(describe_how_to_restart_instance INSTANCE)
   if has_marker_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
   if has_marker_file from-backup; then source='backup'; fi
   cache_instance_credentials "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
-    --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
+    --argjson unknown_for "${unknown_for}" --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" 4<<<"${failed}" <<<"${records}")
   tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
@@ -126,7 +130,7 @@ run_verification_actions() {
         # Rarely: a subscription has not noticed that its provider was lost
         restart_spock_apply_worker "${database}" "${argument}"
         ;;
-      *) ;; # the action `compare` is handled by compare_rows_where_needed
+      *) ;; # `compare` and `accept` have later steps of their own
     esac </dev/null
   done <<<"${actions}"
 }
@@ -157,20 +161,38 @@ restart_spock_apply_worker() {
 # Then assesses that database again with the result, and updates REPORTS.
 compare_rows_where_needed() {
   local mode="$1"
-  local doubtful database status outcome report others
+  local doubtful database status failovers outcome report others
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
   doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
   for database in ${doubtful}; do
     status=0
+    failovers=$(jq -r --arg id "${database}" 'select(.id == $id).failovers[]' <<<"${REPORTS}")
+    if [[ -n "${failovers}" ]]; then request_comparison_after_failover "${database}"; fi
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
-      '{verdict: {run, notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
+      '{verdict: {run, notes, findings, remarks, is_unfinished,
+        choices: [.plan_id, .questions[]?.choices[]?.id | values]}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
     others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
     REPORTS="${others:+${others}$'\n'}${report}"
   done
+}
+
+# Nothing shows which tables a failover has affected, so the repair script has to compare them all.
+request_comparison_after_failover() {
+  local database="$1"
+  info "Patroni has failed over by itself in database ${database}, which can skip commits, so this script asks for a comparison of all tables"
+  OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
+}
+
+# Once a comparison has covered all tables, its verdict keeps track of any difference, and the failovers are dealt with.
+record_compared_failovers() {
+  local keys key
+  keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")
+  # Rarely: Patroni has failed over by itself
+  for key in ${keys}; do record_checked_timeline "${key}"; done
 }

@@ -170,12 +170,17 @@ finish_copied_nodes() {
   # Rarely: Spock spells the database's name differently
   fix_misnamed_replication_slots "${database}" "${nodes}"
   complete_nodes "${database}" "${nodes}"
-  remove_temporary_column_lists "${database}"
+  remove_temporary_column_lists "${database}" "${nodes}"
 }
 
 require_verified_nodes() {
   local database="$1"
-  local report nodes findings finding
+  local report nodes findings finding option
+  nodes=$(read_current_action '.nodes[]')
+  if should_open_unchecked "${database}" "${nodes}"; then
+    warn "${database}:${nodes//$'\n'/, ${database}:} opens unchecked, as --open-node asks"
+    return 0
+  fi
   info "Verifying the new nodes of database ${database}"
   report=$(check_databases_until_stable "${database}" opening "${DEADLINE_API}")
   if has_requested_action restart "${report}"; then
@@ -184,18 +189,21 @@ require_verified_nodes() {
   fi
   findings=$(jq -r '.findings[] | select(.status == "broken" or .status == "unknown").text' <<<"${report}")
   if [[ -z "${findings}" ]]; then return 0; fi
-  nodes=$(read_current_action '.nodes | join(", ")')
+  option=$(get_open_node_option "${database}" "${nodes}")
   while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings}"
-  die 75 "${database}:${nodes//, /, ${database}:} stays closed to clients" \
+  die 75 "${database}:${nodes//$'\n'/, ${database}:} stays closed to clients" \
     "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
-as it is, add --skip-verification ${database}"
+as it is, add ${option}"
 }
 
 record_new_nodes_as_complete() {
   local database="$1"
   local nodes
   nodes=$(read_current_action '.nodes[]')
-  if [[ -n "${nodes}" ]] && ! retry_once save_node_metadata "${database}" >/dev/null; then
+  if should_open_unchecked "${database}" "${nodes}"; then
+    # Rarely: --open-node is given
+    record_unchecked_nodes "${database}" "${nodes}"
+  elif [[ -n "${nodes}" ]] && ! retry_once save_node_metadata "${database}" >/dev/null; then
     warn "could not record the new nodes of database ${database} as complete. Take a backup, which records them"
   fi
   save_addition_progress "${database}" record

@@ -7,6 +7,7 @@
 include "addition-facts";
 include "addition-requests";
 include "closing-rule";
+include "natural-order";
 include "placement";
 include "remove-hosts";
 include "update-details";
@@ -33,7 +34,7 @@ def note_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
   .copied |= earlier + [$new[].name]
-  | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique)
+  | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique_names)
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
 # Whether an earlier run has already sent this update. find_update_to_resume applies the same test.
@@ -49,7 +50,7 @@ def describe_sending($kind; $request; $preparations):
 # prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: adds each node's instances to its own connection string, and leaves out the "
-      + "generated columns of \(map(.source) | unique | names) during the copy"),
+      + "generated columns of \(map(.source) | unique_names | names) during the copy"),
     if needs_forced_update then
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
     else "Marks Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
@@ -88,17 +89,20 @@ def addition:
     record: ($record_before | .hosts[$hosts[]] |= del(.is_being_added) + {is_postponed: true}
       | del(.update, .hosts[$complete[]]) | .voters = $voters | .moved = $moves)};
 
-def completion: copied_nodes as $nodes | {action: "complete", $nodes,
+def completion: copied_nodes as $nodes | {action: "complete", $nodes, is_unchecked: is_unchecked($nodes),
   details: (describe_slot_correction($nodes) + ["Lets the source node replicate generated columns again"]),
-  text: (if .skips_verification then "Leave the data of \($nodes | names) as it was copied, as --skip-verification asks"
+  text: (if is_unchecked($nodes) then "Leave the data of \($nodes | names) as it was copied, as --open-node asks"
     else "Give \($nodes | names) its replication sets, sequences, views and settings, and make its rows match the node that it was copied from" end)};
 
-def verification: closed_nodes as $nodes | {action: "verify", $nodes,
-  text: (if .skips_verification then "Leave \($nodes | names) unverified, as --skip-verification asks"
+def verification: closed_nodes as $nodes | {action: "verify", $nodes, is_unchecked: is_unchecked($nodes),
+  details: [select(.unchecked[0] and (is_unchecked($nodes) | not))
+    | "! --open-node does not name \($nodes - .unchecked | names), so nothing opens unchecked"],
+  text: (if is_unchecked($nodes) then "Leave \($nodes | names) unverified, as --open-node asks"
     else "Verify that \($nodes | names) replicates in both directions" end)};
 
 def acceptance: copied_nodes as $nodes | {action: "accept", $nodes, record: (.record | del(.copied)),
   text: (if $nodes == [] then "Delete the record of the copied node \(.record.copied | names), which has been lost again"
+    elif is_unchecked($nodes) then "Record that the rows of \($nodes | names) still have to be compared"
     else "Record \($nodes | names) as complete" end)};
 
 def opening:

@@ -7,6 +7,9 @@ def placed_hosts: [.spec | .nodes, .services | .[]?.host_ids[]];
 def copied_nodes: .record.copied as $copied | [.request.spec.nodes[].name | select(IN($copied[]?))];
 def closed_nodes: .record as $record | .request | list_closed_nodes($record);
 
+# Whether --open-node names each of the $nodes. should_open_unchecked applies the same test.
+def is_unchecked($nodes): $nodes != [] and $nodes - (.unchecked // []) == [];
+
 # The removed hosts that have joined the cluster again, and have not got any of their instances back yet.
 def returned_hosts:
   .candidates as $candidates | recorded_hosts(.is_postponed | not) | map(select(IN($candidates[])));

@@ -7,17 +7,16 @@
 # missing afterwards.
 
 # Gives each new node the replication sets, sequences and settings of the node that it replaces. Then compares the rows
-# of each copied node with the node that it was copied from. --skip-verification skips all of this, so that the operator
-# can continue if a step keeps failing.
+# of each copied node with the node that it was copied from. --open-node skips all of this: see unchecked-nodes.sh.
 complete_nodes() {
   local database="$1" nodes="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local node
-  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then return 0; fi
+  local node option
+  if should_open_unchecked "${database}" "${nodes}"; then return 0; fi
   if ! can_query_database "${directory}/database.json"; then
-    warn "Postgres accepts no query on database ${database} from ${HOST}. Check the replication sets, sequences and \
-materialized views of ${nodes//$'\n'/, } yourself"
-    return 0
+    option=$(get_open_node_option "${database}" "${nodes}")
+    die 75 "cannot complete ${nodes//$'\n'/, } of database ${database}: Postgres accepts no query from ${HOST}, which has no instance of it" \
+      "check the replication sets, sequences and materialized views yourself (see Closed nodes in replacing-hosts.md), then add ${option}"
   fi
   for node in ${nodes}; do complete_node "${database}" "${node}"; done
   repair_rows_of_copied_nodes "${database}" "${nodes}"
@@ -42,7 +41,7 @@ complete_node() {
 
 wait_for_initial_sync() {
   local database="$1" node="$2" expected="$3"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" "check Patroni there, or add --skip-verification ${database}" \
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" 'check Patroni there, then run this script again' \
     "${expected}" probe_initial_sync "${database}" "${node}"
 }
 
@@ -77,12 +76,12 @@ change_node() {
 # backup), if the node has no entry there. Otherwise the next backup would record the incomplete node as the expected
 # state.
 mark_node_as_rebuilt() {
-  local database="$1" node="$2"
+  local database="$1" node="$2" expected="${3:-ready}"
   local baseline
   baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${baseline}" ]]; then return 0; fi
   store_node_metadata_in_etcd "${database}" <<<"${baseline}"
-  wait_for_initial_sync "${database}" "${node}" ready
+  wait_for_initial_sync "${database}" "${node}" "${expected}"
 }
 
 # Creates what a rebuilt node lacks of the given kinds (such as extension, set, table or subscription), unless that
@@ -153,7 +152,7 @@ wait_for_table_copies() {
     if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before_deadline "${deadline}"; then
       LAST_STATE+=$(describe_open_transactions "${database}")
       die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
-again, the Postgres log of ${node} says why. To open it as it is, add --skip-verification ${database}"
+again, the Postgres log of ${node} says why. To open it as it is, see Closed nodes in replacing-hosts.md"
     fi
     progress="${LAST_STATE}"
   done
@@ -243,14 +242,15 @@ report_uncopied_data() {
 # as it is with --writes-paused.
 repair_rows_of_copied_nodes() {
   local database="$1" copied="$2"
-  local node sources status=0
+  local node sources option status=0
   sources=$(for node in ${copied}; do read_node_metadata "${node}" '.profiles[.rebuilt].source | values'; done)
   if [[ -n "${sources}" ]]; then run_repair_script "${database}" --apply || status=$?; fi
+  if ((status == 0)); then return 0; fi
+  option=$(get_open_node_option "${database}" "${copied}")
   if ((status == 78)); then # the repair script has said what it is waiting for
-    info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To continue without a repair, add --skip-verification ${database}"
+    info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To open it without a repair, add ${option}"
     exit 75
-  elif ((status != 0)); then
-    die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \
-      "follow the advice above, then run this script again. To open it as it is, add --skip-verification ${database}"
   fi
+  die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \
+    "follow the advice above, then run this script again. To open it as it is, add ${option}"
 }

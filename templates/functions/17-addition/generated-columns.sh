@@ -19,12 +19,12 @@ omit_generated_columns() {
 
 # Removes the temporary column lists that kept generated columns out of a node's copy, and exits if that fails. A list
 # that stayed behind would keep any column that is added later from replicating. Verification ignores these lists, so
-# nothing else would report the problem.
+# nothing else would report the problem. If --open-node names the copied `nodes`, a failure is only a warning.
 remove_temporary_column_lists() {
-  local database="$1"
+  local database="$1" nodes="${2:-}"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"
   if set_temporary_column_lists "${database}" '[]'; then return 0; fi
-  if ! is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+  if ! should_open_unchecked "${database}" "${nodes}"; then
     die 75 "${problem}" 'check that each of its nodes has a primary, then run this script again'
   fi
   warn "${problem}. Remove them yourself: see Generated columns in replacing-hosts.md"

@@ -1,20 +1,26 @@
 # Reads the plan for adding hosts to database $id, and prints a line for each effect that the operator is asked to
-# confirm. The first word of a line is the database or node that is affected.
+# confirm, for announce_planned_effects.
 def names: join(", ");
+def field: join(",");
 
-.actions[] | . as {$request}
-| if .action == "withdraw" then "\($id) loses what the failed attempt has put on \(.withdrawn | names), with its data"
+any(.actions[]; .action == "verify" and .is_unchecked) as $opens_unchecked
+| .actions[] | . as {$request}
+| if .is_unchecked and .action == "complete" then
+    "\($id):\(.nodes[]) incomplete is left INCOMPLETE: it may lack rows, and its sequences may hand out keys that are in use"
+  elif .is_unchecked then "\($id):\(.nodes[]) opened-unchecked is OPENED to clients UNCHECKED: rows written there may never replicate"
+  elif .action == "withdraw" then
+    "\($id) withdrawn:\(.withdrawn | field) loses what the failed attempt has put on \(.withdrawn | names), with its data"
   elif .action == "add" then
     ($request.spec.nodes[] | select(.source_node)
-      | "\($id):\(.name) is copied from \(.source_node) to \(.host_ids | names), while \(.source_node) keeps running"),
+      | "\($id):\(.name) copied:\(.source_node):\(.host_ids | field) is copied from \(.source_node) to \(.host_ids | names), while \(.source_node) keeps running"),
     (select(.is_forced and (.is_sent | not))
-      | "\($id) gets new etcd passwords for Patroni. If that update stalls, its primaries step down"),
-    (select(.hosts == []) | "\($id) gets the current etcd members in its Patroni configuration"),
-    (select(.hosts != []) | "\($id) gets back the instances and services that it had on \(.hosts | names)")
+      | "\($id) new-passwords gets new etcd passwords for Patroni. If that update stalls, its primaries step down"),
+    (select(.hosts == []) | "\($id) new-members gets the current etcd members in its Patroni configuration"),
+    (select(.hosts != []) | "\($id) re-added:\(.hosts | field) gets back the instances and services that it had on \(.hosts | names)")
   elif .action == "open" then
-    "\($id):\(.nodes[]) is closed to clients until it is complete",
-    (select(.hosts != []) | "\($id) gets back the instances and services that it had on \(.hosts | names)")
-  elif .action == "complete" then "\($id):\(.nodes[]) gets its sequences and settings, and the rows of the node that it is copied from"
-  elif .action == "back-up" then "\($id) takes the first backups of its new nodes"
+    (select($opens_unchecked | not) | "\($id):\(.nodes[]) closed is closed to clients until it is complete"),
+    (select(.hosts != []) | "\($id) re-added:\(.hosts | field) gets back the instances and services that it had on \(.hosts | names)")
+  elif .action == "complete" then "\($id):\(.nodes[]) completed gets its sequences and settings, and the rows of the node that it is copied from"
+  elif .action == "back-up" then "\($id) backed-up takes the first backups of its new nodes"
   else empty end,
-  (.reset_services[]? | "\($id) loses the tokens and users of service \(.)")
+  (.reset_services[]? | "\($id) resets-service:\(.) loses the tokens and users of service \(.)")

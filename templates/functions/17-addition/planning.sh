@@ -7,6 +7,7 @@
 # databases that have no node on any other host.
 plan_lost_instance_removals() {
   local database directory lost rebuilt
+  local -a without_data=()
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
@@ -27,10 +28,12 @@ plan_lost_instance_removals() {
       warn "skipping database ${database}: no other host has a running instance to copy from"
     else
       plan_removal "${database}" "${HOST}" 'run recover.sh --replace'
-      wait_for_primaries "${database}"
+      without_data+=("${database}")
       REMOVALS+=("${database}")
     fi
   done
+  require_data_lost_for_good "${without_data[@]}"
+  for database in "${without_data[@]}"; do wait_for_primaries "${database}"; done
   require_consent_to_delete "${DELETIONS[@]}"
   if ((${#DELETIONS[@]} > 0)); then return 0; fi
   require_comparable_survivors "${REMOVALS[@]}"
@@ -114,8 +117,9 @@ probe_outdated_patroni() {
 observe_addition() {
   local database="$1" known="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" \
-    --arg skipped "${OPTIONS['--skip-verification']:-}" \
+  local unchecked
+  unchecked=$(get_node_from_option --open-node "${database}")
+  jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" --arg unchecked "${unchecked}" \
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
 }
 
@@ -137,11 +141,13 @@ describe_host_addition_plan() {
 }
 
 announce_host_additions() {
-  local database consequences withdrawn=''
+  local database consequences unchecked withdrawn=''
   for database in "${ADDITIONS[@]}"; do
     consequences=$(read_addition_plan "${database}" . | jq_list_addition_consequences -r --arg id "${database}")
     announce_planned_effects "${consequences}"
     announce_task_cancellation "${database}"
+    unchecked=$(read_addition_plan "${database}" '[.actions[] | select(.is_unchecked).nodes] | last // [] | join(", ")')
+    if [[ -n "${unchecked}" ]]; then add_irreversible_effect "opening ${database}:${unchecked//, /, ${database}:} unchecked"; fi
     withdrawn+=$(read_addition_plan "${database}" '.actions[].action | select(. == "withdraw")')
   done
   if [[ -n "${withdrawn}" ]]; then add_irreversible_effect 'deleting what a failed attempt has added'; fi

@@ -11,5 +11,6 @@ include "new-repositories";
   | .host_ids |= map(select(IN($healthy[])))[:1]
   | if $is_closing then close_node($spec + {nodes: [.]}) else open_node end
   | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,
-    repository: ((.backup_config // $spec.backup_config).repositories[0] | del(.retention_full, .retention_full_type))})
+    repository: ((.backup_config // $spec.backup_config).repositories[0]
+      | del(.retention_full, .retention_full_type))})
 | select(.spec.nodes[0].host_ids != []) | assign_new_repositories($now)

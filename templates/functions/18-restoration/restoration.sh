@@ -276,7 +276,7 @@ report_restore_point() {
   sql=$(sql_last_restored_commit created_at="${created_at}")
   time=$(retry_once query_instance "${database}" "${instance}" "${name}" "${sql}" 2>/dev/null) || time=''
   if [[ -n "${time}" ]]; then
-    info "Data loss: database ${database} is restored to ${time}, its last commit in the repository. Later commits are lost"
+    report_data_loss 'Data loss' "database ${database} is restored to ${time}, its last commit in the repository. Later commits are lost"
   else
     warn "database ${database} is restored, but the time of its last commit could not be read. Check its newest rows"
   fi

@@ -8,7 +8,7 @@ start_saving_node_metadata() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" save_metadata_of_databases &
   BASELINE_JOB="$!"
-  if ! timeout --foreground 15 tail --pid "${BASELINE_JOB}" --sleep-interval 0.1 --follow /dev/null; then
+  if ! wait_for_process 15 "${BASELINE_JOB}"; then
     info 'Some databases have not answered yet. The next backup will include their replication sets and sequences'
   fi
 }

@@ -10,10 +10,10 @@ encrypt_backup() {
   run mkdir -p -- "${STAGING_DIR}" "${directory}"
   run touch -- "${draft}"
   # Flush the file while age is still encrypting, to shorten the final sync. The loop ends when the file is renamed.
-  while sync -- "${draft}" 2>/dev/null; do :; done &
+  while flush_to_disk "${draft}" 2>/dev/null; do sleep 0.1; done &
   flusher="$!"
   run age --encrypt "${@/#/--recipient=}" --output "${draft}" "${BACKUP_FILE}"
-  run sync -- "${draft}"
+  run flush_to_disk "${draft}"
   run mv -T -- "${draft}" "${ENCRYPTED_FILE}"
   wait "${flusher}"
   # Irreversible: find ... -delete (the previous copy in plan-recovery/snapshots/encrypted)
@@ -86,8 +86,7 @@ try_transfer() {
   local program="$1" file="$2" directory="$3" proxy="$4"
   local status=0 output
   if [[ "${program}" == 'rsync' ]]; then
-    run with_timeout "${DEADLINE_TRANSFER}" rsync --perms --times --timeout 600 --rsh 'ssh -oBatchMode=yes' \
-      -- "${file}" "${directory}" || status="$?"
+    run copy_with_rsync "${file}" "${directory}" || status="$?"
   else
     run copy_with_rclone "${proxy}" "${file}" "${directory}" || status="$?"
   fi
@@ -96,6 +95,23 @@ try_transfer() {
     info "${program} exited with status ${status}: ${output:-timed out}"
   fi
   return "${status}"
+}
+
+# Copies a file with rsync. A new file gets the mode of its source, unless a share imposes its own. Such a share also
+# refuses chmod, which rsync reports as a partial transfer. The copy then counts if a second run finds it equal.
+copy_with_rsync() {
+  local file="$1" directory="$2"
+  local differing status=0 partial=23
+  call_rsync --times -- "${file}" "${directory}" || status="$?"
+  if ((status == partial)) && differing=$(call_rsync --dry-run --checksum --out-format %n -- "${file}" "${directory}") \
+    && [[ -z "${differing}" ]]; then
+    return 0
+  fi
+  return "${status}"
+}
+
+call_rsync() {
+  with_timeout "${DEADLINE_TRANSFER}" rsync --no-motd --timeout "$((600 * ${WAIT_FACTOR:-1}))" --rsh 'ssh -oBatchMode=yes' "$@"
 }
 
 # Copies a file with rclone. The credentials for a bucket may only allow writing objects, so the first attempt to upload
@@ -123,7 +139,7 @@ verify_off_host_copy() {
   run mkdir -p -- "${fetched}"
   # Change: ${program} ... ${target}<backup> ${RUN_DIR}/copy/
   try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" || status=$?
-  if ((status != 0)) && is_write_only_target "${name}"; then
+  if ((status != 0)) && is_write_only_target "${program}" "${name}"; then
     warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Check it regularly by downloading ${name} with credentials that can read"
   elif ! has_expected_outcome "${not_found}" "${status}" "$(<"${SCRATCH}/output")"; then
     die 75 "could not read the copy of ${BACKUP_FILE} back from ${target}" \
@@ -136,13 +152,16 @@ verify_off_host_copy() {
 }
 
 # Succeeds if this file was uploaded, and reading it back has just failed for lack of permission. This checks the
-# output, because neither rclone nor rrsync has a distinct exit status for a denial. A word before a slash is only the
-# name of a directory.
+# output, because neither rclone nor rrsync has a distinct exit status for a denial. Only their own error messages
+# count: the output can also contain the server's login banner, and a word before a slash is the name of a directory.
 is_write_only_target() {
-  local name="$1"
-  local denial='AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch|from write-only server'
+  local program="$1" name="$2"
+  local denial='rrsync( error)?: reading from write-only server'
+  if [[ "${program}" == 'rclone' ]]; then
+    denial='(ERROR|Failed to ).*(AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch)([^/]|$)'
+  fi
   [[ -e plan-recovery/off-host-copy ]] && has_match -xF -- "file ${name}" plan-recovery/off-host-copy \
-    && has_match -E -- "(${denial})([^/]|\$)" "${SCRATCH}/output"
+    && has_match -E -- "${denial}" "${SCRATCH}/output" && ! has_match -F 'directory not found' "${SCRATCH}/output"
 }
 
 # Checks that the private key in --identity decrypts the backup. Hosts store no private key, so the scheduled restore

@@ -21,15 +21,15 @@ require_backup_space() {
     die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
   fi
   directory=$(get_nearest_existing_directory "${directory}")
-  devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
+  devices=$(describe_file %D . "${directory}" | sort -u | wc -l)
   if ((devices == 1)); then
     require_free_space etcd 5
     return
   fi
   size=$(du -kL etcd/member/snap/db | cut -f 1)
-  available=$(df -k --output=avail "${directory}" | tail -n 1)
+  available=$(get_free_space "${directory}")
   if ((available <= 2 * size)); then
-    die 78 "${directory} has ${available// /} KiB free, but $((2 * size)) KiB are needed" \
+    die 78 "${directory} has ${available} KiB free, but $((2 * size)) KiB are needed" \
       'free up space there, then run this script again'
   fi
 }
@@ -77,7 +77,7 @@ remove_partial_backup() {
 # MISSING instead of stopping the backup, because an incomplete backup is better than none. A second call replaces the
 # archive of the first.
 create_backup() {
-  local trailer_check
+  local dial_seconds trailer_check member
   release_lock_for_recovery
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
@@ -87,24 +87,38 @@ create_backup() {
   run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
   collect_configuration "${SCRATCH}/contents" "$@"
 
+  dial_seconds=$(add_time_for_name_lookup "${DEADLINE_ETCD}")
   # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
   # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
-  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "$((DEADLINE_ETCD * WAIT_FACTOR))s" \
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "$((dial_seconds * WAIT_FACTOR))s" \
     --command-timeout "$((DEADLINE_TRANSFER * WAIT_FACTOR))s" snapshot save "${STAGING_DIR}/snapshot.db"
   has_valid_snapshot_checksum "${STAGING_DIR}/snapshot.db" || exit 3 &
   trailer_check="$!"
-  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
+  member=$(get_decimal_member_id "${HOST}")
+  require_member_not_corrupt "${member}" # only now, so that an alarm that was raised during the snapshot counts
+  write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db" "${member}"
   has_checksum_job_passed "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
   pack_archive "${SCRATCH}/contents"
   run rm -f -- "${STAGING_DIR}/snapshot.db"
-  run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
+  run flush_to_disk "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
 
   if [[ -z "${BACKUP_FILE:-}" ]]; then BACKUP_FILE=$(get_next_archive_path); fi
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
-  run sync -- "${BACKUP_FILE%/*}"
+  run flush_to_disk "${BACKUP_FILE%/*}"
   record_backup "${SCRATCH}/contents/manifest.json"
   remove_partial_backup
   info "Saved: ${BACKUP_FILE}"
+}
+
+# The snapshot of a corrupt member has valid checksums, so only etcd's alarm shows that its data is wrong.
+require_member_not_corrupt() {
+  local member="$1"
+  local alarms
+  alarms=$(etcdctl_timed alarm list)
+  if may_be_corrupt "${member}" "${alarms}"; then
+    die 78 "no backup was saved, because etcd has a CORRUPT alarm that may be about the data of ${HOST}" \
+      'run bash triage.sh. The earlier backups have been kept'
+  fi
 }
 
 # Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
@@ -178,7 +192,7 @@ copy_files_into_backup() {
 
 # Writes manifest.json into the directory. The manifest describes the etcd snapshot, and has a checksum for each file.
 write_manifest() {
-  local directory="$1" snapshot="$2"
+  local directory="$1" snapshot="$2" member="$3"
   local hashing created voters facts snapshot_ca own_ca checksums
   created=$(date +%s)
   hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
@@ -196,8 +210,8 @@ write_manifest() {
     | xargs -0 sha256sum --zero | tr '\0' '\n')
   checksums+=$'\n'"$(<"${SCRATCH}/snapshot.sha256")  snapshot.db"
   jq -nR --arg cluster "${CLUSTER}" --arg host "${HOST}" --argjson created "${created}" --argjson facts "${facts}" \
-    --arg missing "${MISSING}" --arg voters "${voters}" \
-    '{format: "backup/1", $cluster, $host, $created, voters: ($voters | split("\n"))} + $facts
+    --arg missing "${MISSING}" --arg voters "${voters}" --arg member "${member}" \
+    '{format: "backup/1", $cluster, $host, $member, $created, voters: ($voters | split("\n"))} + $facts
       + {$missing, files: ([inputs | {(.[66:]): .[:64]}] | add)}' \
     <<<"${checksums}" >"${directory}/manifest.json"
 }
@@ -229,4 +243,4 @@ require_complete_backup() {
   fi
 }
 
-get_backup_command() { printf 'bash %q --apply\n' "${SELF%/*}/snapshot-on-${HOST}.sh"; }
+get_backup_command() { printf 'bash %q --host %s --apply\n' "${SELF%/*}/backup.sh" "${HOST}"; }

@@ -45,14 +45,14 @@ convert_snapshot_to_archive() {
   local directory="$1"
   local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
   write_archive_head "${directory}" "${head}" || return
-  length=$(stat -c %s -- "${head}") || abort
+  length=$(get_file_size "${head}") || abort
   printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
   write_archive_head "${directory}" "${head}" || return
-  length=$(stat -c %s -- "${head}") || abort
+  length=$(get_file_size "${head}") || abort
   run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
 
   # A tar file ends with at least two blocks of zeros, and on a record boundary.
-  size=$(stat -c %s -- "${snapshot}") || abort
+  size=$(get_file_size "${snapshot}") || abort
   if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
     || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
     || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then

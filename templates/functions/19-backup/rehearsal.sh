@@ -77,6 +77,7 @@ verify_backup_is_recoverable() {
   require_complete_backup "${missing}"
   require_service_in_backup "${CREDENTIALS_DIR}"
   require_recoverable_host "${CREDENTIALS_DIR}"
+  require_installed_version_of_backup
   require_room_to_restore
 }
 

@@ -1,11 +1,15 @@
-# Removes the oldest backups, until at most `keep` are left and they use at most `share` percent of their disk. The
-# newest backup and the newest complete backup always stay, and so does every file that these scripts did not name.
+# Removes each backup that is beyond the newest `keep` and also more than `hours` old. Counting alone would let backups
+# that are made by hand push out the history, and age alone would let a wrong clock delete all of it. The oldest backups
+# are also removed once all of them use more than `share` percent of their disk. The newest backup and the newest
+# complete backup always stay, and so does every file that these scripts did not name.
 prune_backups() {
-  local keep="$1" share="$2"
+  local keep="$1" hours="$2" share="$3"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0
-  local files file disk_size size newest_complete
+  local files file disk_size size newest_complete now cutoff
   newest_complete=$(get_newest_complete_archive)
-  disk_size=$(df -k --output=size "${directory}" | tail -n 1)
+  disk_size=$(get_disk_size "${directory}")
+  now=$(date +%s)
+  cutoff=$(date -u -d "@$((now - hours * 3600))" +%Y%m%d%H%M%S)
   files=$(
     list_archives
     find "${directory}" -maxdepth 1 -name '2???????T??????Z.db' | sort -r # from earlier releases
@@ -14,16 +18,30 @@ prune_backups() {
     size=$(du -k -- "${file}" | cut -f 1)
     count=$((count + 1)) used=$((used + size))
     if is_one_of "${file}" "${BACKUP_FILE}" "${newest_complete}"; then continue; fi
-    # Irreversible: rm ${DATA_DIR}/plan-recovery/snapshots/<backup> (beyond the newest ${keep}, or ${share}% of the disk)
-    if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
+    if ((count > keep)) && is_backup_older_than "${file}" "${cutoff}"; then
+      used=$((used - size))
+    elif ((used * 100 > disk_size * share)); then
+      warn "removing ${file##*/} early, because backups may use only ${share}% of their disk (before.share)"
+    else
+      continue
+    fi
+    # Irreversible: rm ${DATA_DIR}/plan-recovery/snapshots/<backup> (beyond the newest ${keep} and over ${hours} hours old, or beyond ${share}% of the disk)
+    run rm -- "${file}"
   done <<<"${files}"
   run rm -f -- "${directory}"2???????T??????Z.db.part # left by an interrupted backup of an earlier release
+}
+
+# Compares the time in a backup's name with a time in UTC, given as YYYYMMDDHHMMSS. Unlike the modification time, the
+# name survives a move to another disk.
+is_backup_older_than() {
+  local file="$1" cutoff="$2"
+  [[ "${file}" =~ ([0-9]{8})T([0-9]{6})Z(-[0-9]+\.tar|\.db)$ ]] && ((10#${BASH_REMATCH[1]}${BASH_REMATCH[2]} < cutoff))
 }
 
 is_log_large() {
   local size
   if [[ ! -e plan-recovery/log ]]; then return 1; fi
-  size=$(stat -c %s -- plan-recovery/log) || abort
+  size=$(get_file_size plan-recovery/log) || abort
   ((size > 4 * 1024 * 1024))
 }
 
@@ -33,7 +51,7 @@ trim_log() {
   local lines
   lines=$(wc -l <"${LOG_FILE}")
   run cp -- "${LOG_FILE}" "${LOG_FILE}.1"
-  awk -v recent="$((lines - 1000))" 'NR > recent || $3 !~ /^(snapshot|rehearse)-on-/' "${LOG_FILE}.1" \
+  awk -v recent="$((lines - 1000))" 'NR > recent || $3 !~ /^(snapshot|rehearse)(@|-on-)/' "${LOG_FILE}.1" \
     | run write_file "${LOG_FILE}"
 }
 

@@ -2,18 +2,27 @@
 # which the scripts are installed.
 
 # Requires that one of /usr/local/lib, /opt and /var/lib is writable.
-# Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
+# Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only. A
+# hardened host may mount a directory with noexec, which would stop the bundled tools.
 get_install_directory() {
   local name="$1"
   local parent existing
   for parent in /usr/local/lib /opt /var/lib; do
     existing=$(get_nearest_existing_directory "${parent}")
-    if [[ -w "${existing}" ]]; then
+    if [[ -w "${existing}" ]] && can_run_bundled_tools_in "${existing}"; then
       echo "${parent}/${name}"
       return
     fi
   done
-  die 78 '/usr/local/lib, /opt and /var/lib are all read-only' 'use the cron lines in RUNBOOK.md'
+  die 78 '/usr/local/lib, /opt and /var/lib are all read-only or mounted with noexec' 'use the cron lines in RUNBOOK.md'
+}
+
+can_run_bundled_tools_in() {
+  local directory="$1"
+  local options
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return 0; fi
+  options=$(findmnt --noheadings --output OPTIONS --target "${directory}") || abort
+  ! is_listed noexec "${options}"
 }
 
 # Requires that /etc/systemd/system is writable.
@@ -23,10 +32,10 @@ require_writable_unit_directory() {
   if [[ ! -w "${existing}" ]]; then die 78 '/etc/systemd/system is read-only' 'use the cron lines in RUNBOOK.md'; fi
 }
 
-# Requires that the bundle has this host's backup, rehearsal and monitoring scripts.
+# Requires that the bundle has its backup, rehearsal and monitoring scripts.
 require_timer_scripts() {
   local script
-  for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh" "${SELF%/*}/watch.sh"; do
+  for script in "${SELF%/*}"/{backup,rehearse,watch}.sh; do
     if [[ ! -s "${script}" ]]; then die 78 "${script} is missing" 'copy the whole bundle again'; fi
   done
 }
@@ -46,10 +55,12 @@ install_timer_scripts() {
   fi
   run rm -rf -- "${directory:?}/tools"
   if [[ -d "${directory}/tools.new" ]]; then run mv -T -- "${directory}/tools.new" "${directory}/tools"; fi
-  for script in {snapshot,rehearse}"-on-${HOST}.sh"; do
+  for script in backup.sh rehearse.sh; do
     run write_file "${directory}/before/${script}" <"${SELF%/*}/${script}"
   done
   write_job_runner "${directory}/run-job.sh"
+  # Change: rm {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/before/{snapshot,rehearse}-on-${HOST}.sh (of an earlier release)
+  run rm -f -- "${directory}/before/"{snapshot,rehearse}"-on-${HOST}.sh"
 }
 
 # Writes the script that the timers run. It does its own retries, because older releases of systemd cannot restart a
@@ -57,17 +68,22 @@ install_timer_scripts() {
 write_job_runner() {
   local path="$1"
   run write_file "${path}" <<'END'
-# Usage: run-job.sh snapshot|rehearse HOST
+# Usage: run-job.sh snapshot|rehearse|check HOST
 directory="${0%/*}/before" job="$1" host="$2"
+if [[ "${job}" == 'check' ]]; then
+  bash "${directory}/watch.sh" --metrics >/dev/null || exit
+  bash "${directory}/backup.sh" --host "${host}"
+  exit "$(($? != 3))" # 3 is a dry run that has passed
+fi
 for attempt in {1..20}; do
   if ((attempt > 1)); then sleep "${RETRY_SECONDS:-30}"; fi
   # A rehearsal gets a fresh backup too: after downtime, its timer may be the first to catch up.
-  bash "${directory}/snapshot-on-${host}.sh" --apply
+  bash "${directory}/backup.sh" --host "${host}" --apply
   status="$?"
   # 75 is temporary: etcd is still starting, or another script holds the lock.
   if ((status != 75)); then break; fi
 done
-if [[ "${job}" == 'rehearse' ]]; then bash "${directory}/rehearse-on-${host}.sh" --apply || exit; fi
+if [[ "${job}" == 'rehearse' ]]; then bash "${directory}/rehearse.sh" --host "${host}" --apply || exit; fi
 exit "${status}"
 END
 }
@@ -124,11 +140,21 @@ END
 # Takes the first backup with the installed copy of the script, which also verifies that this copy finds its tools.
 take_first_backup() {
   local directory="$1"
-  local script="${directory}/before/snapshot-on-${HOST}.sh"
+  local script="${directory}/before/backup.sh"
   flock --unlock "${LOCK_FD}"
-  if ! bash "${script}" --apply >&3; then
-    die 1 'the timers are installed, but the first backup failed' \
-      "correct the error above, then run: bash ${script} --apply"
+  if ! bash "${script}" --host "${HOST}" --apply >&3; then
+    die 1 'the timers are installed, but the first backup failed' 'correct the error above, then run this script again'
+  fi
+}
+
+# Has systemd run the monitoring and a dry run of the backup. A security policy or a drop-in can forbid a service what it
+# allows a root shell, and a timer would then fail unnoticed.
+verify_timers_can_run() {
+  local unit="$1@check.service"
+  # Change: systemctl start ${name}@check.service (a dry run)
+  if ! run with_timeout 300 systemctl start "${unit}"; then
+    die 1 'the timers are installed, but their scripts fail when systemd runs them' \
+      "correct the cause, then run this script again. To see it: journalctl -n 20 -u ${unit}"
   fi
 }
 

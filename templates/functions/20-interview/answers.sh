@@ -12,7 +12,7 @@ record_answer() {
 show_equivalent_command() {
   local words=("$@")
   local flag command
-  for flag in --fenced --hold-promotions --from --identity --replace --retire --return --reattach; do
+  for flag in --fenced --no-partition --hold-promotions --from --identity --replace --retire --return --reattach; do
     if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
   done
   if ((${#words[@]} == $#)); then return 0; fi

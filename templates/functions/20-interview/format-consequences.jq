@@ -1,11 +1,11 @@
 # Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
-# a node, followed by what happens to it. If there are more than 14 rows, the rows with the same consequence are merged,
+# a node, the kind of effect, and its description. If there are more than 14 rows, the rows with the same consequence are merged,
 # unless $all is true.
 def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
 def abridge: if length == 1 then first
   elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
-[inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+[inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
 | if $all or length <= 14 then .
   else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
 | (map(.subject | length) | max) as $width

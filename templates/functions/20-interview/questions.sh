@@ -61,8 +61,8 @@ list_unreachable_hosts() {
 # The inventory describes a loss of quorum, so it does not apply to such a cluster.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate earlier
-  local -a open=() fates
+  local host fate earlier groups group hosts answers answer
+  local -a open=() questions
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
@@ -74,22 +74,44 @@ ask_about_lost_hosts() {
   if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
   earlier=$(format_lost_host_decisions)
   if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
-  for host in "${open[@]}"; do
-    fates=(return replace retire)
-    if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
-    if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+  groups=$(group_hosts_by_zone "${open[*]}")
+  mapfile -t questions <<<"${groups}"
+  if ((${#questions[@]} < ${#open[@]})); then
+    info 'One answer covers a whole zone. Add HOST=ANSWER for each exception, as in: return HOST=replace'
+  fi
+  for group in "${questions[@]}"; do
+    hosts="${group#* }"
+    if [[ "${hosts}" == *' '* ]]; then
+      answers=$(ask_about_lost_zone "${group%% *}" "${hosts}" "${reattachable}")
+    else
+      answers=$(ask_about_lost_host "${hosts}" "${reattachable}")
+    fi
+    for answer in ${answers}; do
+      host="${answer%=*}" fate="${answer#*=}"
+      if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+    done
   done
 }
 
+# Asks until the answer is valid, and prints HOST=FATE.
+ask_about_lost_host() {
+  local host="$1" reattachable="$2"
+  local fate
+  local -a fates=(return replace retire)
+  if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
+  fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
+  echo "${host}=${fate}"
+}
+
+# Asks whether a network partition can be ruled out. Only a typed no rules it out, even if an earlier run got that answer,
+# because the other servers may have run since then.
 ask_about_partition() {
-  local confirmed="${1:-}"
-  local typed
+  local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
-  if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
-  typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
-  if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
+  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  if [[ "${typed}" == 'no' ]]; then flag='--no-partition'; fi
+  OPTIONS["${flag}"]='yes' ANSWERS["${flag}"]=''
 }

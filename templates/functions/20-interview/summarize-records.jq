@@ -1,5 +1,5 @@
 # Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
-# seven fields, separated by semicolons:
+# eight fields, separated by semicolons:
 #   1   the client hosts that have a quarantined instance
 #   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored
@@ -7,6 +7,7 @@
 #   5   whether earlier removals have left work for the re-add script: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the incident record, which says how far that recovery has come
+#   8   HOST=STATE for each server that has been set up: see save_set_up_state
 def has_registered: any(.[]; IN($registered / "\n" | .[]));
 def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
   or (.voters and ($servers / " " - .voters | has_registered));
@@ -15,5 +16,5 @@ def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | 
   # Whether the re-add script has work. A deleted database counts as "maybe", because its spec is kept in etcd in
   # case the operator wants to restore the database later.
   [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
-  [.recovery], [.incident]]
+  [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
 | map(join(" ")) | join(";")

@@ -1,31 +1,32 @@
 // @module-tag slow
 
 import { describe, expect, test } from 'vitest';
-import { emitBundle, emitPlanBundle, readManifest } from '../../../compiler/bundle/bundle.ts';
+import { readManifest } from '../../../compiler/bundle/manifest.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { inventoryOf, inventoryText, planOf, type World } from '../inventories.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { inventoryText, planOf, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const declared: World = { servers: ['alive', 'returning', 'returning'] };
 
 test('a bundle has the plan, inventory, runbook and scripts, with the checksums last', () => {
-  const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
+  const files = [...emitBundle(planOf(declared), inventoryText(declared), templates)];
   const paths = files.map(({ path }) => path).filter((path) => !path.startsWith('manual/'));
   expect(paths).toEqual([
     ...['plan.json', 'inventory.json'],
     ...planOf(declared).scripts.map(({ path }) => path),
-    ...['recover.sh', 'set-up.sh', 'triage.sh', 'before/watch.sh', 'before/alerts.yml'],
-    ...['RUNBOOK.md', 'RUNBOOK.html', 'REVIEW.md', 'REVIEW.html', 'review.sh'],
-    'SHA256SUMS',
+    ...['recover.sh', 'set-up.sh', 'save-images.sh', 'serve-images.sh'],
+    ...['triage.sh', 'before/watch.sh', 'before/alerts.yml'],
+    ...['review.sh', 'README.md', 'RUNBOOK.md', 'RUNBOOK.html'],
+    ...['REVIEW.md', 'REVIEW.html', 'AUDIT.md', 'AUDIT.html', 'bundle.lock', 'SHA256SUMS'],
   ]);
   expect(files.at(-1)?.path).toBe('SHA256SUMS');
   for (const { path, mode } of files) expect(mode).toBe(path.endsWith('.sh') ? 0o755 : 0o644);
 });
 
 test('SHA256SUMS lists every file, sorted by path, in coreutils format', () => {
-  const files = [...emitBundle([planOf(declared)], inventoryText(declared), templates)];
+  const files = [...emitBundle(planOf(declared), inventoryText(declared), templates)];
   const sums = files.at(-1)?.text ?? '';
   const read = readManifest(sums) ?? [];
   const texts = new Map(files.map(({ path, text }) => [path, text]));
@@ -34,35 +35,16 @@ test('SHA256SUMS lists every file, sorted by path, in coreutils format', () => {
   expect(read.map(({ path }) => path)).toEqual(read.map(({ path }) => path).sort());
 });
 
-test('a pre-incident bundle has a complete bundle for each candidate host', () => {
-  const inventory = inventoryOf({ servers: ['-', '-'] });
-  const text = inventoryText({ servers: ['-', '-'] });
-  const plans = buildPlans(inventory);
-  const files = [...emitBundle(plans, text, templates)];
-  expect(files.map(({ path }) => path).filter((path) => !path.includes('/'))).toEqual([
-    'README.md',
-    'inventory.json',
-    'recover.sh',
-    'set-up.sh',
-    'triage.sh',
-    'REVIEW.md',
-    'REVIEW.html',
-    'review.sh',
-    'SHA256SUMS',
-  ]);
-  for (const plan of plans) {
-    const folder = `${plan.recovery.host}/`;
-    const inside = files
-      .filter(({ path }) => path.startsWith(folder))
-      .map((file) => ({ ...file, path: file.path.slice(folder.length) }));
-    expect(inside).toEqual([...emitPlanBundle(plan, text, templates)]);
-  }
+test('a bundle has the same files, whether or not its inventory declares losses', () => {
+  const list = (world: World) =>
+    [...emitBundle(planOf(world), null, templates)].map(({ path }) => path);
+  expect(list({ servers: ['-', '-', '-'] })).toEqual(list(declared));
 });
 
 test('the line endings of the inventory do not affect the bundle', () => {
   const text = inventoryText(declared);
   const copy = (given: string) =>
-    [...emitBundle([planOf(declared)], given, templates)].find(
+    [...emitBundle(planOf(declared), given, templates)].find(
       ({ path }) => path === 'inventory.json',
     );
   expect(copy(text.replaceAll('\n', '\r\n'))).toEqual(copy(`${text}\n`));

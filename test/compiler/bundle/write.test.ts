@@ -16,7 +16,6 @@ import {
 import { hostname, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { emitBundle, type Files } from '../../../compiler/bundle/bundle.ts';
 import { compareBundle } from '../../../compiler/bundle/compare.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { isBundle } from '../../../compiler/bundle/detect.ts';
@@ -26,7 +25,8 @@ import type { Checks } from '../../../compiler/check/check.ts';
 import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 
 let place = '';
@@ -38,7 +38,7 @@ afterEach(() => rmSync(place, { recursive: true }));
 const templates = loadTemplates();
 
 function files(world: World): readonly EmittedFile[] {
-  return [...emitBundle(buildPlans(inventoryOf(world)), inventoryText(world), templates)];
+  return [...emitBundle(buildPlan(inventoryOf(world)), inventoryText(world), templates)];
 }
 
 const one = files({ servers: ['alive', 'returning', 'returning'] });
@@ -48,12 +48,12 @@ const other = files({ servers: ['-', '-'], cluster: 'other' });
 
 const noChecks: Checks = { enabled: false, shellcheck: null, required: false, progress: () => {} };
 
-function delivered(target: string, some: Files = one) {
+function delivered(target: string, some: Iterable<EmittedFile> = one) {
   return deliverBundle(some, { directory: target, compareOnly: false }, noChecks);
 }
 
 /** Writes the files, and returns what became of the directory. */
-async function write(target: string, some: Files = one): Promise<string> {
+async function write(target: string, some: Iterable<EmittedFile> = one): Promise<string> {
   const { result: done, diagnostics } = await delivered(target, some);
   return done?.state ?? diagnostics.map(({ code, what }) => `${code} ${what}`).join('\n');
 }
@@ -77,7 +77,7 @@ test('writes a new directory, with modes that do not depend on the umask', async
     process.umask(umask);
   }
   const mode = (path: string) => statSync(join(place, 'deep/er', path)).mode & 0o777;
-  expect([mode('.'), mode('undo'), mode('recover.sh'), mode('plan.json')]).toEqual([
+  expect([mode('.'), mode('before'), mode('recover.sh'), mode('plan.json')]).toEqual([
     0o755, 0o755, 0o755, 0o644,
   ]);
 });
@@ -101,7 +101,8 @@ test('uses an empty directory, keeps an identical bundle, and replaces a differe
 
 test('a replaced bundle is kept in full, and reported', async () => {
   const target = join(place, 'out');
-  const replaced = async (some: Files) => (await delivered(target, some)).result?.replaced;
+  const replaced = async (some: Iterable<EmittedFile>) =>
+    (await delivered(target, some)).result?.replaced;
   expect(await replaced(early)).toBeNull();
   expect(await replaced(early)).toBeNull();
   const manifest = sha256(early.at(-1)?.text ?? '');
@@ -361,11 +362,11 @@ describe('comparing with a bundle on disk', () => {
     const world: World = { servers: ['-', '-'] };
     await write(target(), early);
     const text = JSON.stringify(JSON.parse(inventoryText(world)), null, 4);
-    expect(found([...emitBundle(buildPlans(inventoryOf(world)), text, templates)])).toEqual([
+    expect(found([...emitBundle(buildPlan(inventoryOf(world)), text, templates)])).toEqual([
       "BUN018 only the inventory's formatting differs",
     ]);
     const noted = JSON.stringify({ ...JSON.parse(text), notes: 'more' });
-    expect(found([...emitBundle(buildPlans(inventoryOf(world)), noted, templates)])).toContain(
+    expect(found([...emitBundle(buildPlan(inventoryOf(world)), noted, templates)])).toContain(
       'BUN011 inventory.json differs',
     );
   });

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
 import { isRecoveryScript, splitScript } from '../../../compiler/emit/parts.ts';
 import { loadTemplates, quotedValue, sh } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'plan values '));
 afterAll(() => rmSync(place, { recursive: true }));
@@ -44,7 +44,7 @@ function inventory(value: (n: number) => string): string {
     notes: value(0),
     swarm: { stackFile: path(10), dockerSocket: `/run/${value(11)}.sock` },
     api: { scheme: 'https', caCert: path(12), clientCert: path(13), clientKey: path(14) },
-    before: { rsync: '~/backups' },
+    before: { rsync: '~/backups', allowUnencrypted: true },
     hosts: [
       host(1, 'alive'),
       host(2, 'returning'),
@@ -66,7 +66,7 @@ function filesOf(value: (n: number) => string) {
   const parsed = parseInventory(text, 'odd.json');
   if (!parsed.ok)
     throw new Error(parsed.diagnostics.map(({ what, why }) => `${what} ${why}`).join('\n'));
-  return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
+  return [...emitBundle(buildPlan(parsed.inventory), text, loadTemplates())];
 }
 
 test.each(odd)('is quoted as a single word: %j', (value) => {

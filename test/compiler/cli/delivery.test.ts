@@ -14,11 +14,11 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { formatDeliveryCommands } from '../../../compiler/cli/delivery.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { type Packed, packBundle } from '../../../compiler/pack/pack.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { writeBundle } from '../../tools/write-bundle.ts';
 import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 
@@ -27,7 +27,7 @@ afterAll(() => rmSync(place, { recursive: true }));
 
 async function pack(name: string, world: World): Promise<Packed> {
   const directory = join(place, name);
-  const plans = buildPlans(inventoryOf(world));
+  const plans = buildPlan(inventoryOf(world));
   await writeBundle(directory, emitBundle(plans, inventoryText(world), loadTemplates()));
   const { result } = await packBundle(directory, { out: null, key: null, progress: () => {} });
   if (result === null) throw new Error(`${name} was not packed`);

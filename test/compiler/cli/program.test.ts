@@ -106,7 +106,7 @@ test('--lost declares losses, and the resulting plan can be emitted again', {
   const out = join(place, 'lost');
   const ran = plan(['compile', file, '--lost', 's-2,s-3', '--out', out, '--no-lint']);
   expect(ran.stdout).toContain('Quorum lost: 1 of 3 servers is up');
-  expect(existsSync(join(out, '01-prepare-on-s-1.sh'))).toBe(true);
+  expect(existsSync(join(out, 's-1/1-prepare.sh'))).toBe(true);
   const unknown = plan(['compile', file, '--lost', 's-9', '--out', join(place, 'no'), '--no-lint']);
   expect(unknown.status).toBe(1);
   expect(unknown.stderr).toContain('INV042');
@@ -166,7 +166,7 @@ describe('quorum', () => {
     expect(ran.stderr).toMatch(
       /warning\[INV034\]: .*Quorum intact: 3 of 5 servers are up, 3 are required/u,
     );
-    expect(existsSync(join(out, 's-1/01-prepare-on-s-1.sh'))).toBe(true);
+    expect(existsSync(join(out, 's-1/1-prepare.sh'))).toBe(true);
     const again = ['emit', join(out, 's-1/plan.json'), '--out', join(place, 'five-1'), '--no-lint'];
     expect(plan(again)).toMatchObject({ status: 0, stderr: '' });
     const strict = plan(['compile', file, '--out', join(place, 'no'), '--no-lint', '--strict']);
@@ -180,12 +180,12 @@ describe('--json', () => {
     const ran = plan(['compile', file, '--out', join(place, 'json'), '--json', '--no-lint']);
     const said = JSON.parse(ran.stdout);
     expect(said.ok).toBe(true);
-    expect(said.result).toMatchObject({ state: 'written', scripts: 30, linted: false });
+    expect(said.result).toMatchObject({ state: 'written', scripts: 35, linted: false });
     expect(said.result.files).toBe(Object.keys(contents(join(place, 'json'))).length);
     expect(said.result.lint).toEqual({ found: false, because: '--no-lint was given' });
     const sums = spawnSync('sha256sum', ['SHA256SUMS'], { cwd: join(place, 'json') });
     expect(String(sums.stdout)).toBe(`${said.result.manifest}  SHA256SUMS\n`);
-    expect(said.result.plans[0].first).toBe('01-prepare-on-s-1.sh');
+    expect(said.result.plans[0].first).toBe('s-1/1-prepare.sh');
     expect(ran.stderr).toBe('');
   });
 
@@ -297,7 +297,7 @@ describe('explain and schema', () => {
     const ran = plan(['explain', join(place, 'explained/plan.json')]);
     expect(ran.status).toBe(0);
     expect(ran.stdout).toContain(
-      '6.1d  Get the join token\n      if-needed/03-join-on-s-2.sh on s-2 (if-needed)',
+      '6.1d  Get the join token\n      s-2/6-join.sh on s-2 (if-needed)',
     );
     expect(ran.stdout).toContain('7.1a  Stop the lost client host\n      skipped: no client');
   });
@@ -392,7 +392,7 @@ describe('an occupied destination', () => {
     const changed = inventory('stale', { ...lost, recovery: { tokenWindow: 20 } });
     const ran = plan(['compile', changed, '--check', out]);
     expect(ran.status).toBe(1);
-    expect(ran.stderr).toContain('[BUN011]: 03-rewrite-on-s-1.sh differs');
+    expect(ran.stderr).toContain('[BUN011]: s-1/3-rewrite.sh differs');
     expect(contents(out)).toEqual(before);
   });
 

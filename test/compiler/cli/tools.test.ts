@@ -46,7 +46,7 @@ test('compile, compare, emit, pack and verify a bundle with tools', () => {
   expect(read('lost/SHA256SUMS')).toContain(`${sum}  tools/${line}\n`);
   expect(read('lost/RUNBOOK.md')).toContain('`tools/` directory (etcd, etcdctl, etcdutl, jq)');
   expect(read('lost/REVIEW.md')).toContain(`- [ ] \`tools/${line}\` 3.6.8: \`${sum}\``);
-  expect(read('lost/02-restore-on-s-1.sh')).toContain(`  '${sum}  ${line}'\n`);
+  expect(read('lost/s-1/2-restore.sh')).toContain(`  '${sum}  ${line}'\n`);
   expect(statSync(join(place, `lost/tools/${line}`)).mode & 0o777).toBe(0o755);
   const check = ['compile', 'lost.json', '--check', 'lost'];
   expect(plan([...check, '--tools', 'lost/tools']).status).toBe(0);

@@ -4,7 +4,7 @@ import {
   assessQuorum,
   chooseRecoveryHost,
   hasHostStates,
-  listRecoveryCandidates,
+  planRecoveryHost,
   quorumSize,
   type Voter,
 } from '../../../compiler/cluster/quorum.ts';
@@ -84,8 +84,8 @@ describe('assessQuorum', () => {
 });
 
 describe('quorum arithmetic', () => {
-  test('the threshold is the smallest majority', () => {
-    fc.assert(
+  test('the threshold is the smallest majority', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 10_000 }), (n) => {
         expect(quorumSize(n)).toBeGreaterThan(n / 2);
         expect(quorumSize(n) - 1).toBeLessThanOrEqual(n / 2);
@@ -93,9 +93,9 @@ describe('quorum arithmetic', () => {
     );
   });
 
-  test('every server is lost or alive, and quorum is lost exactly when too few are alive', () => {
+  test('every server is lost or alive, and quorum is lost exactly when too few are alive', async () => {
     const state = fc.constantFrom<HostState>('alive', 'returning', 'replaced', 'gone', 'lost');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(state, { minLength: 1, maxLength: 9 }), (states) => {
         const { lost, alive, servers: all, verdict } = assessQuorum({ hosts: servers(...states) });
         expect([...lost, ...alive].sort()).toEqual([...all].sort());
@@ -152,18 +152,18 @@ test('a state on any host declares an incident', () => {
   expect(hasHostStates({ hosts: servers(null, 'alive') })).toBe(true);
 });
 
-describe('listRecoveryCandidates', () => {
-  const candidates = (hosts: readonly Voter[], host: string | null) =>
-    listRecoveryCandidates({ hosts, recovery: { host } }).map((each) => each.host);
+describe('planRecoveryHost', () => {
+  const choose = (hosts: readonly Voter[], host: string | null) =>
+    planRecoveryHost({ hosts, recovery: { host } });
 
-  test('before an incident: every server host, or the one named', () => {
+  test('before an incident: any server, or the one named', () => {
     const hosts = [client('host-0', null), ...servers(null, null, null)];
-    expect(candidates(hosts, null)).toEqual(['host-1', 'host-2', 'host-3']);
-    expect(candidates(hosts, 'host-2')).toEqual(['host-2']);
+    expect(choose(hosts, null)).toMatchObject({ host: null, chosen: 'each' });
+    expect(choose(hosts, 'host-2')?.host).toBe('host-2');
   });
 
   test('during an incident: the chosen host, if any', () => {
-    expect(candidates(servers('gone', 'alive', 'lost'), null)).toEqual(['host-2']);
-    expect(candidates(servers('gone', 'gone', 'lost'), null)).toEqual([]);
+    expect(choose(servers('lost', 'alive', 'lost'), null)?.host).toBe('host-2');
+    expect(choose(servers('lost', 'lost', 'lost'), null)).toBeNull();
   });
 });

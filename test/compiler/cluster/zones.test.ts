@@ -1,16 +1,16 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { assessZones, proposePlacements } from '../../../compiler/cluster/zones.ts';
 import { resolveLoss } from '../../../compiler/drill/loss.ts';
 import { chooseIncident } from '../../../compiler/drill/stage.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
 import { reportQuorum } from '../../../compiler/pipeline/validate.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { digestFamily } from '../../../compiler/plan/identity.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
@@ -45,7 +45,7 @@ function parse(text: string, lost: readonly string[] = []) {
   return parsed;
 }
 
-const planFor = (text: string) => buildPlans(parse(text).inventory)[0] as Plan;
+const planFor = (text: string) => buildPlan(parse(text).inventory);
 const find = (code: string, text: string, lost: readonly string[] = []) =>
   parseInventory(text, 'inventory.json', lost).diagnostics.find((each) => each.code === code);
 const letters = (choices: string, minLength: number, maxLength: number) =>
@@ -53,9 +53,9 @@ const letters = (choices: string, minLength: number, maxLength: number) =>
 const hasMajority = (up: number, all: number) => up > all - up;
 
 describe('compared with a brute-force count', () => {
-  test('the loss of each zone, wherever the servers without a zone are', () => {
+  test('the loss of each zone, wherever the servers without a zone are', async () => {
     const down = fc.uniqueArray(fc.nat(8), { maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(letters('abcd-', 1, 9), letters('abe-', 0, 3), down, (servers, clients, lost) => {
         const hosts = parse(write(`${servers}/${clients}`)).inventory.hosts.map((host, index) => ({
           ...host,
@@ -84,7 +84,7 @@ describe('compared with a brute-force count', () => {
 
   test('plan quorum, with a mix of lost zones and hosts', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         letters('abcd', 1, 9),
         fc.array(fc.nat(17), { maxLength: 3 }),
         async (servers, picks) => {
@@ -104,12 +104,12 @@ describe('compared with a brute-force count', () => {
     );
   });
 
-  test('the note appears exactly if a zone is fatal, and each fix that it proposes is safe', () => {
+  test('the warning appears exactly if a zone is fatal, and each fix that it proposes is safe', async () => {
     const isSafe = (zones: readonly string[]) =>
       zones.every((lost) =>
         hasMajority(zones.filter((zone) => zone !== lost).length, zones.length),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(letters('aabcd', 1, 9), letters('ae', 0, 1), (servers, clients) => {
         const text = write(`${servers}/${clients}`);
         expect(find('INV069', text) === undefined).toBe(isSafe([...servers]));
@@ -139,7 +139,10 @@ describe('advice', () => {
     ['aa-', 'Use at least three zones, with at most 1 server in each.'],
   ])('%s: %s', (layout, remedy) => {
     const found = find('INV069', write(layout));
-    expect(found).toMatchObject({ remedy, severity: 'note' });
+    expect(found).toMatchObject({
+      remedy: `${remedy} To accept the risk, list the zone in recovery.acceptZoneLoss.`,
+      severity: 'warning',
+    });
     expect(found?.why.includes('Two zones can never be safe')).toBe(/^aab+(?:\/|$)/u.test(layout));
   });
 
@@ -155,7 +158,20 @@ describe('advice', () => {
     ['aa-', {}, false],
     ['---', {}, false],
   ])('every backup of %s with %j stays in one zone: %s', (layout, before, expected) => {
-    expect(find('INV070', write(layout, { before })) !== undefined).toBe(expected);
+    expect(
+      find('INV070', write(layout, { before: { ...before, allowUnencrypted: true } })) !==
+        undefined,
+    ).toBe(expected);
+  });
+
+  test('accepting the loss of one zone does not accept that of another, and changes no identity', () => {
+    const accept = (...acceptZoneLoss: string[]) => write('aabb', { recovery: { acceptZoneLoss } });
+    expect(find('INV069', accept('a'))?.what).toBe('losing zone b loses quorum');
+    expect(find('INV069', accept('a', 'b'))).toBeUndefined();
+    const [plain, accepted] = [planFor(write('aabb')), planFor(accept('a', 'b'))];
+    const identify = (plan: Plan) => [plan.inventory, plan.runDigest, digestFamily(plan)];
+    expect(identify(accepted)).toEqual(identify(plain));
+    expect(readPlan(JSON.stringify(accepted), 'plan.json')).toEqual({ ok: true, plan: accepted });
   });
 
   test('during an incident, only a missing zone is mentioned', () => {
@@ -183,7 +199,7 @@ test('--lost takes a zone for its servers and clients, and lists the zones after
 test('zones change no script and no identity, and survive in plan.json', () => {
   const [plain, zoned] = [planFor(write('---/-')), planFor(write('aab/a'))];
   const identify = (plan: Plan) => [plan.inventory, plan.runDigest, digestFamily(plan)];
-  const emit = (plan: Plan) => [...emitBundle([plan], null, loadTemplates())];
+  const emit = (plan: Plan) => [...emitBundle(plan, null, loadTemplates())];
   const [before, after] = [emit(plain), emit(zoned)];
   expect(JSON.stringify(plain)).not.toContain('zone');
   expect(identify(zoned)).toEqual(identify(plain));
@@ -216,9 +232,12 @@ test.each([
 
 describe('plan drill --lost', () => {
   test('loses the hosts of a zone, and single hosts', () => {
-    const plans = buildPlans(parse(write('aabbc/ab')).inventory);
-    const loss = resolveLoss(plans[0] as Plan, ['a', 's-5'], 'bundle');
-    const { hosts } = chooseIncident(plans[2] as Plan, 'destroyed', loss.ok ? loss.lost : []);
+    const plan = buildPlan(parse(write('aabbc/ab')).inventory);
+    const loss = resolveLoss(plan, ['a', 's-5'], 'bundle');
+    const { hosts } = chooseIncident(
+      { plan, recoveryHost: 's-3', lost: loss.ok ? loss.lost : [] },
+      'destroyed',
+    );
     expect(hosts.filter(({ fate }) => fate === 'replaced').map(({ id }) => id)).toEqual([
       's-1',
       's-2',

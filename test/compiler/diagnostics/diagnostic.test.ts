@@ -62,8 +62,8 @@ describe('formatDiagnostics', () => {
     expect(coloured.replace(/\u001b\[[0-9]+m/gu, '')).toBe(plain);
   });
 
-  test('control characters in the input are escaped', () => {
-    fc.assert(
+  test('control characters in the input are escaped', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (what) => {
         const given = { ...at(1, 1), what };
         const sources = new Map([['inventory.json', what]]);
@@ -108,9 +108,9 @@ describe('spelling suggestions', () => {
     expect(findClosestMatch(word, known)).toBe(want);
   });
 
-  test('suggests every known word after a single typo', () => {
+  test('suggests every known word after a single typo', async () => {
     const slip = fc.record({ word: fc.constantFrom(...known), place: fc.nat(12) });
-    fc.assert(
+    await fc.assert(
       fc.property(slip, ({ word, place }) => {
         const i = place % word.length;
         expect(findClosestMatch(word.slice(0, i) + word.slice(i + 1), [word])).toBe(word);

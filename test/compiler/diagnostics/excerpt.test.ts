@@ -44,11 +44,11 @@ describe('a caret under the value', () => {
     expect(formatExcerpt('a\nb', { line: 2, column: 9, end: 10 })).toBeNull();
   });
 
-  test('any text gives two lines that fit, with the carets under the marked value', () => {
+  test('any text gives two lines that fit, with the carets under the marked value', async () => {
     const part = fc
       .string({ unit: 'binary', maxLength: 300 })
       .map((text) => text.replace(/[\n\r]/gu, ''));
-    fc.assert(
+    await fc.assert(
       fc.property(part, part, part, (before, value, after) => {
         const column = before.length + 1;
         const shown = formatExcerpt(before + value + after, {

@@ -4,14 +4,14 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { type Change, readChangeList } from '../../../compiler/emit/changes/list.ts';
-import { listChecks } from '../../../compiler/emit/review/checks.ts';
-import { indexFunctions } from '../../../compiler/emit/review/paths.ts';
-import { describeParts, getPartOf } from '../../../compiler/emit/review/review-parts.ts';
-import { locateSections } from '../../../compiler/emit/review/sections.ts';
 import { createScriptEmitter } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
+import { listChecks } from '../../../compiler/review/checks.ts';
+import { indexFunctions } from '../../../compiler/review/paths.ts';
+import { describeParts, getPartOf } from '../../../compiler/review/review-parts.ts';
+import { locateSections } from '../../../compiler/review/sections.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 
 type Rule = readonly [change: RegExp, column: 'etcd' | 'hosts' | 'data', words: RegExp];
@@ -70,7 +70,7 @@ const rules: readonly Rule[] = [
     /./u,
   ],
   [
-    /^(docker|systemctl|write|mv|rm|rsync|rclone|\{chown\S+) /u,
+    /^(docker|systemctl|write|mv|rm|find|rsync|rclone|\{chown\S+) /u,
     'hosts',
     /Control Plane|Postgres|timers/u,
   ],
@@ -87,7 +87,7 @@ const irreversibleRules: readonly (readonly [change: RegExp, words: RegExp])[] =
   [/\/cancel/u, /cancelled task/u],
   [/^DELETE \S+\/databases\/|^docker service rm /u, /databases/u],
   [/remove_host=|half-added|drop the lost instances/u, /database nodes/u],
-  [/^rm \S.*\/snapshots\//u, /backups/u],
+  [/^(rm|find) \S.*\/snapshots\//u, /backups/u],
 ];
 
 const templates = loadTemplates();
@@ -101,9 +101,8 @@ describe.each([
   const file = new URL(`../../../generated/${example}/inventory.json`, import.meta.url);
   const inventory = JSON.parse(readFileSync(file, 'utf8'));
   const text = JSON.stringify({ ...inventory, recovery: { ...inventory.recovery, repairRows } });
-  const [plan] = buildPlans(unwrap(parseInventory(text, example)).inventory);
-  if (plan === undefined) throw new Error(`${example} has no plan`);
-  const scripts = plan.scripts.map(createScriptEmitter(plan, templates));
+  const plan = buildPlan(unwrap(parseInventory(text, example)).inventory);
+  const scripts = plan.scripts.map(createScriptEmitter(plan, templates).emit);
 
   test.each(describeParts(plan))('the words for $title cover its changes', (part) => {
     const changes = scripts

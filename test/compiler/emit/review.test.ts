@@ -3,27 +3,27 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseFunctions } from '../../../compiler/bash/functions.ts';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { readChangeList } from '../../../compiler/emit/changes/list.ts';
-import { memoize } from '../../../compiler/emit/memoize.ts';
 import { stripValues } from '../../../compiler/emit/parts.ts';
-import { mergeChanges } from '../../../compiler/emit/review/part-changes.ts';
-import { findUsualFunctions } from '../../../compiler/emit/review/paths.ts';
-import { describeParts, getPartOf } from '../../../compiler/emit/review/review-parts.ts';
-import { locateSections } from '../../../compiler/emit/review/sections.ts';
+import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
+import { mergeChanges } from '../../../compiler/review/part-changes.ts';
+import { findUsualFunctions } from '../../../compiler/review/paths.ts';
+import { describeParts, getPartOf } from '../../../compiler/review/review-parts.ts';
+import { locateSections } from '../../../compiler/review/sections.ts';
+import { memoize } from '../../../compiler/text/memoize.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 import { inventoryOf } from '../inventories.ts';
 import { filesOf, lost } from '../review/delivered.ts';
 
 const files = filesOf(lost);
-const splitReview = (bundle: typeof files) =>
-  bundle.find(({ path }) => path === 'REVIEW.md')?.text.split('## Optional: audit the code') ?? [];
-const [clusterReview = '', sheet = ''] = splitReview(files);
-
-const textOf = (path: string) => files.find((file) => file.path === path)?.text ?? '';
+const findText = (bundle: Iterable<EmittedFile>, name: string) =>
+  [...bundle].find(({ path }) => path === name)?.text ?? '';
+const textOf = (path: string) => findText(files, path);
+const [clusterReview, sheet] = [textOf('REVIEW.md'), textOf('AUDIT.md')];
 
 test('every kind of script is listed once', () => {
   const scripts = files.filter(({ path }) => path.endsWith('.sh'));
@@ -45,7 +45,7 @@ test('every change links to its declaration', () => {
   }
 });
 
-/** The functions in the panels of REVIEW.html whose titles match. */
+/** The functions in the panels of AUDIT.html whose titles match. */
 function listShownFunctions(html: string, title: RegExp): readonly string[] {
   return html
     .split('<section ')
@@ -68,7 +68,7 @@ test('every shared function is shown once, and every link to one leads to a scri
           ?.match(/^\w+(?=\(\) )|(?<=^IFS= read -rd '' )SQL_\w+/gmu) ?? [])
       : [],
   );
-  expect([...listShownFunctions(textOf('REVIEW.html'), /./u)].sort()).toEqual(
+  expect([...listShownFunctions(textOf('AUDIT.html'), /./u)].sort()).toEqual(
     [...new Set(shared)].sort(),
   );
 });
@@ -83,7 +83,7 @@ test.each([
   [/row repair/u, ['change_nodes']],
   [/backups and monitoring/u, ['prune_backups']],
 ])('the code of %s has %j', (title, names) => {
-  expect(listShownFunctions(textOf('REVIEW.html'), title)).toEqual(expect.arrayContaining(names));
+  expect(listShownFunctions(textOf('AUDIT.html'), title)).toEqual(expect.arrayContaining(names));
 });
 
 test('the overview gives the sum of the lines that each part lists, and each part is signed alone', () => {
@@ -125,31 +125,27 @@ test('the owner is asked to accept warnings only if there are any', () => {
     swarm: { stackFile: '/root/stack.yaml' },
     hosts: [1, 2, 3].map((n) => ({ id: `s-${n}`, addresses: [`10.0.0.${n}`], mode: 'server' })),
   };
-  const plans = buildPlans(unwrap(parseInventory(JSON.stringify(inventory), 'safe')).inventory);
-  const [text] = splitReview([...emitBundle(plans.slice(0, 1), null, loadTemplates())]);
+  const plan = buildPlan(unwrap(parseInventory(JSON.stringify(inventory), 'safe')).inventory);
+  const text = findText(emitBundle(plan, null, loadTemplates()), 'REVIEW.md');
   expect(text).not.toMatch(/Warning:|accepts each warning/u);
   expect(clusterReview).toContain('accepts each warning');
 });
 
 test("the cluster's review does not describe a repair that the inventory forbids", () => {
-  const plans = buildPlans(inventoryOf(lost)).map((plan) => ({
-    ...plan,
-    recovery: { ...plan.recovery, repairRows: false as const },
-  }));
-  const [text] = splitReview([...emitBundle(plans, null, loadTemplates())]);
+  const text = findText(filesOf({ ...lost, recovery: { repairRows: false } }), 'REVIEW.md');
   expect(text).not.toMatch(/Changing rows|approve changes/u);
 });
 
 test('quorum is signed without reading SQL, and no step has a placeholder', () => {
   const listSql = (title: RegExp) =>
-    listShownFunctions(textOf('REVIEW.html'), title).filter((name) => /^sql_/iu.test(name));
+    listShownFunctions(textOf('AUDIT.html'), title).filter((name) => /^sql_/iu.test(name));
   expect(listSql(/: restoring quorum/u)).toEqual([]);
   expect(listSql(/: verification/u)).toContain('SQL_INSTANCE_STATE');
   expect(sheet.match(/^1\. .*</gmu)).toBeNull();
 });
 
 test('a part lists every change of its scripts', () => {
-  const parts = buildPlans(inventoryOf(lost)).flatMap(describeParts);
+  const parts = describeParts(buildPlan(inventoryOf(lost)));
   const missing = files.flatMap(({ path, text }) => {
     const part = parts.find(({ name }) => name === getPartOf(path));
     const listed = getPart(part?.title ?? '');
@@ -165,9 +161,9 @@ test('what a total loss needs is part of its usual recovery', () => {
     new URL('../../../generated/total-loss/inventory.json', import.meta.url),
     'utf8',
   );
-  const plans = buildPlans(unwrap(parseInventory(text, 'total-loss')).inventory);
-  const review = [...emitBundle(plans, null, loadTemplates())].find(
-    ({ path }) => path === 'REVIEW.html',
+  const plan = buildPlan(unwrap(parseInventory(text, 'total-loss')).inventory);
+  const review = [...emitBundle(plan, null, loadTemplates())].find(
+    ({ path }) => path === 'AUDIT.html',
   );
   expect(listShownFunctions(review?.text ?? '', /on the usual path/u)).toEqual(
     expect.arrayContaining(['load_backup', 'require_usable_stack_file', 'create_swarm']),
@@ -210,7 +206,7 @@ test.each([
 
 test('a check is shown by its sentence, and a step says if it cannot be undone', () => {
   expect(sheet).toContain(
-    '- [the operator confirms that each unreachable server is off](01-prepare-on-s-1.sh#require_fencing) (prepare)',
+    '- [the operator confirms that each unreachable server is off](s-1/1-prepare.sh#require_fencing) (prepare)',
   );
   expect(sheet).toContain(
     '1. If the Swarm has no leader: Revive the Swarm with s-1 as its only manager. **Cannot be undone.**',
@@ -221,7 +217,7 @@ test('a check is shown by its sentence, and a step says if it cannot be undone',
 test('a new line in a function changes only a few other lines of the bundle', () => {
   const templates = loadTemplates();
   const swarm = templates.library.swarm.replace('\nwarn() {\n', '$&  : new\n');
-  const edited = emitBundle(buildPlans(inventoryOf(lost)), null, {
+  const edited = emitBundle(buildPlan(inventoryOf(lost)), null, {
     ...templates,
     library: { ...templates.library, swarm },
   });
@@ -229,8 +225,10 @@ test('a new line in a function changes only a few other lines of the bundle', ()
     const known = new Set(textOf(path).split('\n'));
     return { path, count: text.split('\n').filter((line) => !known.has(line)).length };
   });
-  expect(counts).toContainEqual({ path: '01-prepare-on-s-1.sh', count: 1 });
-  expect(counts.filter(({ path, count }) => path !== 'SHA256SUMS' && count > 4)).toEqual([]);
+  expect(counts).toContainEqual({ path: 's-1/1-prepare.sh', count: 1 });
+  expect(
+    counts.filter(({ path, count }) => !/^(SHA256SUMS|bundle\.lock)$/u.test(path) && count > 4),
+  ).toEqual([]);
 });
 
 test.each([/writes to the etcd keys/u, /leave another Swarm/u, /be killed/u])(

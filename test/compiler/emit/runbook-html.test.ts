@@ -5,10 +5,10 @@ import { emitRunbookHtml } from '../../../compiler/emit/runbook/html.ts';
 import { buildRunbookView } from '../../../compiler/emit/runbook/runbook.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { fc } from '../../tools/property.ts';
-import { inventoryText, pagesOf, planOf, type World } from '../inventories.ts';
+import { expectedCommands, inventoryText, pagesOf, planOf, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const mixed: World = {
@@ -44,9 +44,8 @@ test('the same plan gives the same bytes', () => {
 
 test('every planned script has a checkbox, in order, and every step has fields for initials and time', () => {
   const html = pageOf(planOf(mixed));
-  const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
-  const boxes = [...html.matchAll(/<input type="checkbox"> <span><code>(.+?)<\/code>/gu)];
-  expect(boxes.map(([, path]) => path)).toEqual(way.map(({ path }) => path));
+  const boxes = [...html.matchAll(/<input type="checkbox"> <span><code>bash (.+?) --apply</gu)];
+  expect(boxes.map(([, path]) => path)).toEqual(expectedCommands(planOf(mixed)));
   const steps = html.match(/<h3>On /gu)?.length ?? 0;
   expect(steps).toBeGreaterThan(3);
   expect(html.match(/<label>Initials: <input type="text"/gu)).toHaveLength(steps);
@@ -119,7 +118,7 @@ describe('hostile values', () => {
     };
     const parsed = parseInventory(JSON.stringify(inventory), 'hostile.json');
     if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-    const [plan] = buildPlans(parsed.inventory);
+    const plan = buildPlan(parsed.inventory);
     if (plan === undefined) throw new Error('no plan');
     return plan;
   }
@@ -133,13 +132,13 @@ describe('hostile values', () => {
     expect(textOf(html).split(text).length).toBeGreaterThan(2);
   });
 
-  test('any text of an inventory', { tags: ['exhaustive'] }, () => {
+  test('any text of an inventory', { tags: ['exhaustive'] }, async () => {
     const text = fc.string({ unit: 'binary', maxLength: 30 }).filter((value) => {
       const unseen =
         /(?! )[\p{Cc}\p{Cf}\p{Cs}\p{Zs}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}\u2800]/u;
       return !unseen.test(value) && !/^\.{0,2}$/u.test(value);
     });
-    fc.assert(
+    await fc.assert(
       fc.property(text, (value) => {
         expect(tagsOf(pageOf(hostile(value)))).toEqual(harmless);
       }),

@@ -2,15 +2,14 @@
 import { expect, test } from 'vitest';
 import {
   buildRunbookView,
-  emitChoice,
+  emitReadme,
   emitRunbook,
 } from '../../../compiler/emit/runbook/runbook.ts';
 import { emitRecover } from '../../../compiler/emit/scripts/recover.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { emitTriage } from '../../../compiler/emit/triage.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
-import { inventoryOf, pagesOf, planOf, scriptTexts, type World } from '../inventories.ts';
+import { expectedCommands, pagesOf, planOf, scriptTexts, type World } from '../inventories.ts';
 
 const templates = loadTemplates();
 const mixed: World = {
@@ -27,7 +26,7 @@ function renderRunbook(plan: Plan): string {
 }
 
 test('the warning and the two commands come first, in the runbook and the README', () => {
-  const readme = emitChoice(buildPlans(inventoryOf({ servers: ['-', '-', '-'] })), templates);
+  const readme = emitReadme(planOf({ servers: ['-', '-', '-'] }), templates);
   for (const text of [runbook(mixed), readme]) {
     const firstScreen = text.split('\n').slice(0, 25).join('\n');
     expect(firstScreen).toMatch(/split brain.*^bash triage\.sh$.*^bash recover\.sh$/msu);
@@ -41,10 +40,6 @@ test('the fencing checkboxes come before the command that needs them', () => {
   );
 });
 
-test('the only numbers are those of the scripts', () => {
-  expect(runbook(mixed).match(/\b(?:step \d|phases? [5-8]).*/giu)).toBeNull();
-});
-
 test.each([
   ['Log in as <admin>; <!-- old', String.raw`Log in as \<admin\>; \<!-- old`],
   ['rack A | *new* [disk](x) &amp;', String.raw`rack A \| \*new\* \[disk\](x) \&amp;`],
@@ -54,7 +49,7 @@ test.each([
   const base = planOf(mixed);
   const plan = { ...base, cluster: { ...base.cluster, notes } };
   expect(renderRunbook(plan)).toContain(`\n> ${escaped}\n`);
-  expect(emitChoice([plan], templates)).toContain(`\n> ${escaped}\n`);
+  expect(emitReadme(plan, templates)).toContain(`\n> ${escaped}\n`);
 });
 
 test('so do the reason for the recovery host and a path with backticks', () => {
@@ -73,7 +68,7 @@ test('a systemd bundle explains the start guard and never mentions Docker', () =
   const monitoring = emitTriage(plan, templates).map((file) =>
     file.text.replace(templates.evidence.trimEnd(), ''),
   );
-  const all = [text, emitChoice([plan], templates), ...monitoring].join('\n');
+  const all = [text, emitReadme(plan, templates), ...monitoring].join('\n');
   expect(all.match(/^.*(?:docker|swarm|container|stack file).*$/gimu)).toBeNull();
 });
 
@@ -88,17 +83,16 @@ test('every option that the runbook names is in the help of a script', () => {
 
 test('every planned script has a checkbox, in order, under its host', () => {
   const text = runbook(mixed);
-  const way = planOf(mixed).scripts.filter(({ when }) => when === 'always');
-  const boxes = [...text.matchAll(/^- \[ \] `(.+?)`: /gmu)].map(([, path]) => path);
-  expect(boxes).toEqual(way.map(({ path }) => path));
+  const boxes = [...text.matchAll(/^- \[ \] `bash (.+?) --apply`: /gmu)].map(([, path]) => path);
+  expect(boxes).toEqual(expectedCommands(planOf(mixed)));
   expect(text).toMatch(
-    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\.$/mu,
+    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `bash s-2\/6-reattach\.sh --apply`: .*\. 20 s to 1 min\.$/mu,
   );
 });
 
 test('only the points of no return are marked', () => {
   const text = runbook({ servers: ['alive', 'returning', 'gone'] });
-  expect(text.match(/(?<=^- \[ \] `\d+-)[a-z]+(?=\S+`.*Cannot be undone)/gmu)).toEqual([
+  expect(text.match(/(?<=^- \[ \] `bash s-1\/\d-)[a-z]+(?=.*Cannot be undone)/gmu)).toEqual([
     'prepare',
     'start',
     'remove',
@@ -107,7 +101,7 @@ test('only the points of no return are marked', () => {
 
 test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
   ['rewrite skipped', { rewriteMembership: 'skip' }, /The trial start of etcd is skipped/u],
-  ['no token window', { tokenWindow: 0 }, /restart them after script 04/u],
+  ['no token window', { tokenWindow: 0 }, /restart them after phase 4/u],
   ['no bump', { revisionBump: 'none' }, /The revision is not bumped/u],
   ['the guide', { rejoin: 'guide' }, /stops its Postgres/u],
   ['all at once', { restart: 'all-at-once' }, /restarts all hosts at once/u],
@@ -121,31 +115,20 @@ test('it covers quorum, fencing, rollback and checksums', () => {
   const text = runbook(mixed);
   expect(text).toContain('Quorum lost: 1 of 5 servers is up');
   expect(text).toContain('- [ ] s-4 (10.0.1.4) is down: keep it off or disconnected');
-  expect(text).toContain('run its script in `undo/`');
+  expect(text).toContain('rollback.sh');
   expect(text).toContain('sha256sum --quiet --ignore-missing -c SHA256SUMS');
-  expect(text).toContain('rerun `01-prepare-on-s-1.sh`');
+  expect(text).toContain('rerun `s-1/1-prepare.sh`');
 });
 
 test('a host that never returns is removed, and joins if it comes later', () => {
   const text = runbook(mixed);
-  expect(text).toContain(
-    '| s-5 | `if-needed/02-remove-s-5-on-s-1.sh` | `if-needed/06-join-on-s-5.sh` |',
-  );
-  expect(text).toContain('| s-4 | `08-remove-s-4-on-s-1.sh` | add it as a new host |');
+  expect(text).toContain('| s-5 | `s-1/5-remove.sh --target s-5` | `s-5/6-join.sh` |');
+  expect(text).toContain('| s-4 | `s-1/5-remove.sh --target s-4` | add it as a new host |');
 });
 
-test("the cron lines name each server's own scripts", () => {
-  const world = { servers: ['-', '-', '-'] } as const;
-  const named = runbook(world).match(/(?<=\/BUNDLE\/)\S+(?= --apply)/gu);
-  expect(named).toEqual(
-    ['s-1', 's-2', 's-3'].flatMap((host) => [
-      `before/snapshot-on-${host}.sh`,
-      `before/rehearse-on-${host}.sh`,
-    ]),
-  );
-  expect(planOf(world).scripts.map(({ path }) => path)).toEqual(
-    expect.arrayContaining(named ?? []),
-  );
+test('the cron lines name scripts of the bundle', () => {
+  const named = runbook({ servers: ['-', '-', '-'] }).match(/(?<=\/BUNDLE\/)\S+(?= --apply)/gu);
+  expect(named).toEqual(['before/backup.sh', 'before/rehearse.sh']);
 });
 
 test('prerequisites come with versions and with the files that the inventory names', () => {
@@ -161,9 +144,7 @@ test('prerequisites come with versions and with the files that the inventory nam
   expect(text).toContain('- on the recovery host, the backup `/var/a b.db`\n');
 });
 
-test('before an incident the page names each folder', () => {
-  const plans = buildPlans(inventoryOf({ servers: ['-', '-', '-', '-'] }));
-  const text = emitChoice(plans, templates);
-  expect(text).toContain('| s-3 | 10.0.1.3 | [s-3/RUNBOOK.md](s-3/RUNBOOK.md) |');
+test('the README says when quorum is lost', () => {
+  const text = emitReadme(planOf({ servers: ['-', '-', '-', '-'] }), templates);
   expect(text).toContain('fewer than 3 of the 4 servers');
 });

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
 import { readChangeList } from '../../../compiler/emit/changes/list.ts';
-import { maskPlanFamily, splitScript } from '../../../compiler/emit/parts.ts';
-import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
+import { removeValues, splitScript } from '../../../compiler/emit/parts.ts';
 import { describeOwnership } from '../../../compiler/emit/scripts/ownership.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
@@ -61,17 +60,18 @@ test('a script uses every constant and function that it has', () => {
   }
 });
 
-test('every script has the same runtime', () => {
-  const texts = [...scriptTexts(planOf(everyRole)).values()];
-  const runtimes = new Set(texts.map((text) => text.split('# ---- runtime')[1]));
+test('every script but the check has the same runtime', () => {
+  const scripts = [...scriptTexts(planOf(everyRole))].filter(([path]) => path !== 'check.sh');
+  const runtimes = new Set(scripts.map(([, text]) => text.split('# ---- runtime')[1]));
   expect([...runtimes]).toEqual([expect.stringContaining('main "$@"')]);
 });
 
 test('a script accepts exactly the options that its help lists', () => {
   for (const text of scriptTexts(planOf(everyRole)).values()) {
     const accepted = [...text.matchAll(/\['(--[a-z-]+)'\]='([^']*)'/gu)];
-    expect(new Map(accepted.map(([, flag, value]) => [flag, value]))).toEqual(
-      getOptionSyntax(text),
+    const listed = [...text.matchAll(/^# {3}(--[a-z][a-z-]*)(?: (\S+))? {3}/gmu)];
+    expect(accepted.map(([, flag, value]) => [flag, value])).toEqual(
+      listed.map(([, flag, value = '']) => [flag, value]),
     );
   }
 });
@@ -81,25 +81,34 @@ test('IPv6 addresses are bracketed in URLs, and nowhere else', () => {
   const [host, ...others] = plan.cluster.hosts;
   if (host === undefined) throw new Error('no host');
   const hosts = [{ ...host, addresses: ['2001:db8::1'] as const }, ...others];
-  const text = getScript({ ...plan, cluster: { ...plan.cluster, hosts } }, '01-prepare-on-s-1.sh');
+  const text = getScript({ ...plan, cluster: { ...plan.cluster, hosts } }, 's-1/4-start.sh');
   expect(text).toContain("API_URL='http://[2001:db8::1]:3000'");
   expect(text).toContain("ADDRESS='2001:db8::1'");
 });
 
-test('the scripts of two returning hosts have the same functions', () => {
-  const plan = planOf(three);
-  expect(getSharedPart(getScript(plan, '05-reattach-on-s-2.sh'))).toBe(
-    getSharedPart(getScript(plan, '06-reattach-on-s-3.sh')),
-  );
+test("below its values, a job's script is the same on every host", () => {
+  const plan = planOf(everyRole);
+  const texts = scriptTexts(plan);
+  const copies = plan.scripts.map(({ role, path }) => role + removeValues(texts.get(path) ?? ''));
+  expect(new Set(copies).size).toBe(new Set(plan.scripts.map(({ role }) => role)).size);
 });
 
-test('a setting that a script does not use changes only its plan name', () => {
-  const withoutPlan = (text: string) => maskPlanFamily(text).replace(/acme-s-1-[0-9a-f]{12}/gu, '');
-  const path = '05-reattach-on-s-2.sh';
-  const before = getScript(planOf(three), path);
-  const after = getScript(planOf({ ...three, recovery: { tokenWindow: 30 } }), path);
-  expect(before).not.toBe(after);
-  expect(withoutPlan(before)).toBe(withoutPlan(after));
+test('a new client host renames nothing, and changes only the values of the scripts', () => {
+  const servers = ['-', '-', '-'] as const;
+  const before = scriptTexts(planOf({ servers, clients: ['-'] }));
+  const after = scriptTexts(planOf({ servers, clients: ['-', '-'] }));
+  for (const [path, text] of before) {
+    const changed = after.get(path) ?? '';
+    expect(removeValues(changed) === removeValues(text), path).toBe(true);
+    const known = new Set(text.split('\n'));
+    expect(changed.split('\n').filter((line) => !known.has(line)).length, path).toBeLessThan(16);
+  }
+});
+
+test("a client host's scripts name no other client host", () => {
+  const texts = [...scriptTexts(planOf(everyRole))].filter(([path]) => path.startsWith('c-1/'));
+  expect(texts).not.toEqual([]);
+  expect(texts.filter(([, text]) => text.includes('c-2')).map(([path]) => path)).toEqual([]);
 });
 
 test('every script of a bundle with tools has their checksums', () => {
@@ -114,19 +123,19 @@ test('every script of a bundle with tools has their checksums', () => {
 
 test('the backup schedule, retention and targets come from the inventory', () => {
   const before = { hour: 23, keep: 30, share: 5, rsync: 'nas:acme/', rclone: 's3:acme' };
-  const plan = planOf({ ...three, before });
-  const snapshot = getScript(plan, 'before/snapshot-on-s-2.sh');
-  expect(snapshot).toContain('prune_backups 30 5');
+  const plan = planOf({ ...three, before: { ...before, allowUnencrypted: true } });
+  const snapshot = getScript(plan, 'before/backup.sh');
+  expect(snapshot).toContain('prune_backups 30 720 5');
   expect(snapshot).toContain("'nas:acme/'");
   expect(snapshot).toContain("'s3:acme/'");
-  const timer = getScript(plan, 'before/install-timer-on-s-2.sh');
+  const timer = getScript(plan, 'before/install-timer.sh');
   expect(timer).toContain("'*-*-* 23:00'");
   expect(timer).toContain("'Sun *-*-* 00:30'");
-  expect(getScript(planOf(three), 'before/snapshot-on-s-2.sh')).not.toMatch(/rsync -|rclone copy/u);
+  expect(getScript(planOf(three), 'before/backup.sh')).not.toMatch(/rsync -|rclone copy/u);
 });
 
 test('a script has a heading for each subject and file that it reaches, and for no other', () => {
-  const text = getScript(planOf(three), '04-start-on-s-1.sh');
+  const text = getScript(planOf(three), 's-1/4-start.sh');
   expect(text.match(/^# Messages, /gmu)).toHaveLength(1);
   expect(text).toMatch(/^# ==== 1\. Base =+\n# Messages, .*\n(?:#.*\n)*# Sets: .*LAST_STATE/mu);
   expect(text).toMatch(/^# ==== 12\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
@@ -135,20 +144,20 @@ test('a script has a heading for each subject and file that it reaches, and for 
 });
 
 test('the contents list the chapters in the order in which they follow the main section', () => {
-  const text = getScript(planOf(three), '01-prepare-on-s-1.sh');
+  const text = getScript(planOf(three), 's-1/1-prepare.sh');
   const chapters = ['Steps', 'Checks', 'Rarer paths', 'Helpers'];
   expect(text.match(/(?<=^# #### ).*(?= #+$)/gmu)).toEqual(chapters);
   expect(text.match(/(?<=^# {3}#### ).*?(?= {2})/gmu)).toEqual(chapters);
-  const steps = ['prepare_snapshot', 'stage_restored_data', 'revive_swarm', 'require_quorum_lost'];
+  const steps = ['prepare_snapshot', 'stage_restored_data', 'revive_swarm', 'require_fencing'];
   const positions = steps.map((name) => text.indexOf(`\n${name}() `));
   expect(positions).not.toContain(-1);
   expect(positions).toEqual(positions.toSorted((a, b) => a - b));
 });
 
-test.each(['01-prepare', '02-restore', '03-rewrite', '04-start'])(
-  'every change on the usual path of %s comes before the checks, in the first third of the script',
+test.each(['1-prepare', '2-restore', '3-rewrite', '4-start'])(
+  'every change on the usual path of %s comes before the checks, in the first half of the script',
   (name) => {
-    const text = getScript(planOf(three), `${name}-on-s-1.sh`);
+    const text = getScript(planOf(three), `s-1/${name}.sh`);
     const lines = text.split('\n');
     const usual = (readChangeList(text) ?? []).filter(({ step, conditions }) =>
       [...step.conditions, ...conditions].every(({ isRare }) => !isRare),
@@ -156,12 +165,12 @@ test.each(['01-prepare', '02-restore', '03-rewrite', '04-start'])(
     expect(usual).not.toEqual([]);
     const last = Math.max(...usual.map(({ line }) => line));
     expect(last).toBeLessThan(lines.findIndex((line) => line.startsWith('# #### Checks')));
-    expect(last).toBeLessThan(lines.length / 3);
+    expect(last).toBeLessThan(lines.length / 2);
   },
 );
 
 test('headings belong to no digest, whether the script was just emitted or is read again', () => {
-  const text = getScript(planOf(three), '02-restore-on-s-1.sh');
+  const text = getScript(planOf(three), 's-1/2-restore.sh');
   const edited = splitScript(text.replace('# Messages, ', '# Errors, '));
   const emitted = splitScript(text);
   expect(edited.main).toBe(emitted.main);

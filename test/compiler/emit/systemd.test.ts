@@ -2,11 +2,12 @@
 // Properties of a whole bundle for the systemd orchestrator.
 
 import { expect, test } from 'vitest';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
+import { expectedCommands } from '../inventories.ts';
 
 /** Three servers and two client hosts, in the given states. */
 function compile(states: readonly string[], recovery: object = {}) {
@@ -19,7 +20,7 @@ function compile(states: readonly string[], recovery: object = {}) {
   const text = JSON.stringify({ cluster: 'acme', orchestrator: 'systemd', hosts, recovery });
   const parsed = parseInventory(text, 'inventory.json');
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.diagnostics));
-  return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
+  return [...emitBundle(buildPlan(parsed.inventory), text, loadTemplates())];
 }
 
 /** The review names the default of each setting. */
@@ -47,10 +48,9 @@ test('the plan round-trips, and restarts client hosts before a removal can wait 
   const text = compile(twoLost).find(({ path }) => path === 'plan.json')?.text ?? '';
   const read = readPlan(text, 'plan.json');
   if (!read.ok) throw new Error(JSON.stringify(read.diagnostics));
-  const expected = read.plan.scripts.filter(({ when }) => when === 'always');
-  expect(expected.slice(4, 7).map(({ path }) => path)).toEqual([
-    '05-reattach-on-host-2.sh',
-    '06-restart-on-host-4.sh',
-    '07-remove-host-3-on-host-1.sh',
+  expect(expectedCommands(read.plan).slice(4, 7)).toEqual([
+    'host-2/6-reattach.sh',
+    'host-4/7-restart.sh',
+    'host-1/5-remove.sh --target host-3',
   ]);
 });

@@ -19,7 +19,7 @@ describe('placeholders', () => {
     ['triage', ['sh']],
     ['runbook', ['inline']],
     ['runbookPage', ['css', 'section']],
-    ['choice', ['inline']],
+    ['readme', ['inline']],
     ['review', ['inline', 'sh']],
   ] as const)('%s: no triple-stash, helpers %j', (name, known) => {
     const helpers: string[] = [];

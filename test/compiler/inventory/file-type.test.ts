@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { serializePlan } from '../../../compiler/bundle/bundle.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { inventorySchema } from '../../../compiler/inventory/schema.ts';
+import { serializePlan } from '../../../compiler/pipeline/assemble.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { inventoryText, planOf, type World } from '../inventories.ts';
 

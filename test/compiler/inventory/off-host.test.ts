@@ -36,12 +36,16 @@ test.each<readonly [object, string]>([
   [{ rsync: 's3://bucket/acme' }, 'note INV065'],
   [{ rclone: 'gs://bucket' }, 'note INV065'],
   [{ rsync: 'vault:~/backups' }, ''],
+  [{ rsync: 'vault:/srv/a@b' }, ''],
+  [{ rsync: 'rsync://me@vault:873/acme/a@b' }, ''],
+  [{ rsync: 'rsync://[2001:db8::9]/acme/a@b' }, ''],
+  [{ rclone: 'drive:me@example.com/acme' }, ''],
   [{ rclone: '/tmp' }, 'note INV059'],
 ])('the target %j gives "%s"', (before, want) => {
-  const parsed = unwrap(parse({ before }));
-  const found = [...parsed.diagnostics, ...checkOffHostCopy(parsed, 'i.json')]
-    .filter(({ code }) => code !== 'INV058')
-    .map(({ severity, code }) => `${severity} ${code}`);
+  const parsed = unwrap(parse({ before: { ...before, allowUnencrypted: true } }));
+  const found = [...parsed.diagnostics, ...checkOffHostCopy(parsed, 'i.json')].map(
+    ({ severity, code }) => `${severity} ${code}`,
+  );
   expect(found.join()).toBe(want);
 });
 
@@ -91,8 +95,34 @@ test('with an off-host target, the question of the key must be answered', () => 
   const parseKeys = (recipients: readonly string[]) =>
     parse({ before: { rclone: 'vault:acme', recipients } });
   expect(parseKeys(['?? how'])).toMatchObject({ ok: false, diagnostics: [{ code: 'INV061' }] });
-  expect(parseKeys([]).ok).toBe(true);
+  expect(parseKeys([]).diagnostics).toMatchObject([{ code: 'INV058' }]);
 });
+
+test.each([
+  'rsync://me:hunter2@vault/acme',
+  'rsync://me:hunter2/x@vault/acme',
+  'rsync://me:hunter2 !%@@vault/acme',
+  'sftp://:hunter2@vault',
+  'me:hunter2@vault:acme',
+  ':s3,secret_access_key=hunter2:acme',
+])('the target %s is refused without showing its password', (target) => {
+  for (const program of ['rsync', 'rclone']) {
+    const text = JSON.stringify({ before: { [program]: target, allowUnencrypted: true } });
+    for (const variant of [text, text.replaceAll('/', '\\/'), text.slice(0, -2)]) {
+      const parsed = parseInventory(variant, 'i.json');
+      expect(parsed).toMatchObject({ ok: false, diagnostics: [{ code: 'INV071', line: null }] });
+      expect(JSON.stringify(parsed)).not.toContain('hunter2');
+    }
+  }
+});
+
+test.each(['me:hunter2@vault', 'me:hunter2@vault/acme', 'me:hunter2/x@vault:acme/'])(
+  'for rsync, %s has a password too',
+  (rsync) => {
+    const { diagnostics } = parse({ before: { rsync, allowUnencrypted: true } });
+    expect(diagnostics).toMatchObject([{ code: 'INV071' }]);
+  },
+);
 
 test.each([
   ['clé de sauvegarde', true],

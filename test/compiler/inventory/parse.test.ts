@@ -244,8 +244,8 @@ describe('properties', () => {
     }),
   );
 
-  test('any text gives an inventory or at least one error', () => {
-    fc.assert(
+  test('any text gives an inventory or at least one error', async () => {
+    await fc.assert(
       fc.property(fc.oneof(json, broken), (text) => {
         const parsed = parseInventory(text, 'x');
         expect(parsed.ok).toBe(!hasErrors(parsed.diagnostics));
@@ -258,8 +258,8 @@ describe('properties', () => {
     );
   });
 
-  test('rejects what JSON.parse rejects, except for comments and trailing commas', () => {
-    fc.assert(
+  test('rejects what JSON.parse rejects, except for comments and trailing commas', async () => {
+    await fc.assert(
       fc.property(fc.oneof(json, broken), (text) => {
         const codes = parseInventory(text, 'x').diagnostics.map(({ code }) => code);
         const refused = codes.some((code) => ['INV001', 'INV014'].includes(code));
@@ -269,10 +269,10 @@ describe('properties', () => {
     );
   });
 
-  test('inventories with any one value replaced never throw', () => {
+  test('inventories with any one value replaced never throw', async () => {
     const text = JSON.parse(read('everything.json'));
     const paths = leaves(text, []);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...paths), fc.jsonValue(), (path, value) => {
         const parsed = parseInventory(JSON.stringify(replace(text, path, value)), 'x');
         expect(parsed.ok).toBe(!hasErrors(parsed.diagnostics));
@@ -281,11 +281,11 @@ describe('properties', () => {
     );
   });
 
-  test('the order of the hosts in the text does not matter', () => {
+  test('the order of the hosts in the text does not matter', async () => {
     const text = JSON.parse(read('everything.json'));
     const want = accepted(parseInventory(JSON.stringify(text), 'x'));
     const order = fc.shuffledSubarray(text.hosts, { minLength: text.hosts.length });
-    fc.assert(
+    await fc.assert(
       fc.property(order, (hosts) => {
         expect(accepted(parseInventory(JSON.stringify({ ...text, hosts }), 'x'))).toEqual(want);
       }),

@@ -352,7 +352,7 @@ describe('paths', () => {
     ['s3:bucket/acme', 0],
     ['/mnt/backup', 0],
     ['--rsh=sh', 1],
-    [':s3,secret_access_key=x:acme', 1],
+    [':s3,region=x:acme', 1],
     ['nas:a b', 1],
   ])('a target for copies: %s', (target, want) => {
     expect(codes(three, { before: { rsync: target, rclone: target } })).toEqual(

@@ -206,8 +206,8 @@ describe('order', () => {
 
   const id = fc.stringMatching(/^[a-c]?[0-3]{0,3}-?[0-2a]{0,2}$/u);
 
-  test('is total and transitive', () => {
-    fc.assert(
+  test('is total and transitive', async () => {
+    await fc.assert(
       fc.property(id, id, id, (a, b, c) => {
         expect(compareIds(a, b) === 0).toBe(a === b);
         expect(Math.sign(compareIds(a, b)) + Math.sign(compareIds(b, a))).toBe(0);

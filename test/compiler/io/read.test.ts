@@ -21,7 +21,7 @@ async function readOf(bytes: Buffer): Promise<string> {
 const text = '{"notes": "Café, naïve Größe – «l’été» 5 €"}\n';
 const utf16 = Buffer.from(text, 'utf16le');
 
-describe('every encoding that editors write', () => {
+describe('encodings', () => {
   test.each<readonly [string, Buffer]>([
     ['UTF-8', Buffer.from(text)],
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${text}`)],
@@ -29,17 +29,12 @@ describe('every encoding that editors write', () => {
     ['UTF-8 with line ends of old Macs', Buffer.from(text.replace('\n', '\r'))],
     ['UTF-16 of PowerShell', Buffer.concat([Buffer.from([0xff, 0xfe]), utf16])],
     ['UTF-16, the other way round', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
-    ['UTF-16 without a mark', utf16],
-    ['UTF-16 without a mark, the other way round', Buffer.from(utf16).swap16()],
-    [
-      'Windows-1252',
-      Buffer.from(text.replace('–', '\x96').replace('’', '\x92').replace('€', '\x80'), 'latin1'),
-    ],
   ])('%s', async (_, bytes) => {
     expect(await readOf(bytes)).toBe(text);
   });
 
   test.each<readonly [string, readonly number[]]>([
+    ['French in Windows-1252', [0x43, 0x61, 0x66, 0xe9]],
     ['Cyrillic in Windows-1251', [0xcf, 0xf0, 0xe8, 0xe2, 0xe5, 0xf2]],
     ['Polish in Windows-1250', [0x73, 0x69, 0xb3, 0x61]],
     ['German in the code page of a DOS window', [0x4c, 0x84, 0x72, 0x6d]],
@@ -50,7 +45,7 @@ describe('every encoding that editors write', () => {
       Buffer.from(bytes),
       Buffer.from('"}'),
     ]);
-    expect(await readOf(file)).toBe('its encoding is not known (line 2); save it as UTF-8');
+    expect(await readOf(file)).toBe('line 2 is not UTF-8; save the file as UTF-8');
   });
 });
 

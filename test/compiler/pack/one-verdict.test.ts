@@ -6,12 +6,12 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { packBundle } from '../../../compiler/pack/pack.ts';
 import { verifyBundle } from '../../../compiler/pack/verify.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { describeFindings, openBundle } from '../../../compiler/review/open.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 import { writeBundle } from '../../tools/write-bundle.ts';
@@ -19,45 +19,45 @@ import { writeBundle } from '../../tools/write-bundle.ts';
 const place = mkdtempSync(join(tmpdir(), 'plan-verdict-'));
 afterAll(() => rmSync(place, { recursive: true, force: true }));
 
-// Split at -on-, the scripts of all three hosts would seem to run on "prem".
-const ids = ['east-on-prem', 'west-on-prem', 'prem'];
+// These hosts share their folders with the files that every host gets.
+const ids = ['before', 'databases', 'manual'];
 const inventory = JSON.stringify({
   cluster: 'acme',
   hosts: ids.map((id, index) => ({
     id,
     addresses: [`10.0.0.${index + 1}`],
-    mode: id === 'prem' ? 'client' : 'server',
+    mode: id === 'manual' ? 'client' : 'server',
   })),
 });
-const plans = buildPlans(unwrap(parseInventory(inventory, 'inventory.json')).inventory);
-await writeBundle(join(place, 'bundle'), emitBundle(plans, inventory, loadTemplates()));
+const plan = buildPlan(unwrap(parseInventory(inventory, 'inventory.json')).inventory);
+await writeBundle(join(place, 'bundle'), emitBundle(plan, inventory, loadTemplates()));
 await packBundle(join(place, 'bundle'), { out: place, key: null, progress: () => {} });
 
 const sumAgain =
   "find . -type f ! -path ./SHA256SUMS -printf '%P\\n' | sort | xargs sha256sum >SHA256SUMS";
-const undo = 'east-on-prem/undo/undo-on-west-on-prem.sh';
+const script = 'databases/6-join.sh';
 
 test.each([
   ['all', 'true', true],
-  ['east-on-prem', 'true', true],
-  ['west-on-prem', 'true', true],
-  ['prem', 'true', true],
-  ['prem', 'tar -xzf ../../acme-west-on-prem.tar.gz -C ..', true],
-  ['all', "find . -name '*-on-*.sh' -delete", false],
-  ['prem', "find . -name '*-on-*.sh' -delete", false],
-  ['west-on-prem', `rm ${undo}`, false],
-  ['west-on-prem', `echo >>${undo}`, false],
-  ['west-on-prem', `mv ${undo} .. && ln -s ../../../undo-on-west-on-prem.sh ${undo}`, false],
-  ['west-on-prem', 'rm west-on-prem/RUNBOOK.html', false],
-  ['prem', 'rm east-on-prem/plan.json', false],
-  ['prem', 'rm east-on-prem/recover.sh', false],
-  ['prem', 'touch notes', false],
-  ['all', 'rm REVIEW.html', false],
-  ['all', `sed -i 's/^die() {$/& :/' ${undo} && ${sumAgain}`, false],
+  ['before', 'true', true],
+  ['databases', 'true', true],
+  ['manual', 'true', true],
+  ['manual', 'tar -xzf ../../acme-databases.tar.gz -C ..', true],
+  ['all', "find . -name '[1-8]-*.sh' -delete", false],
+  ['manual', "find . -name '[1-8]-*.sh' -delete", false],
+  ['databases', `rm ${script}`, false],
+  ['databases', `echo >>${script}`, false],
+  ['databases', `mv ${script} .. && ln -s ../../6-join.sh ${script}`, false],
+  ['databases', 'rm before/backup.sh', false],
+  ['manual', 'rm plan.json', false],
+  ['manual', 'rm databases/promote.sh', false],
+  ['manual', 'touch notes', false],
+  ['all', 'rm AUDIT.html', false],
+  ['all', `sed -i 's/^die() {$/& :/' ${script} && ${sumAgain}`, false],
   ['all', `sed -i 's/^die() {$/& :/' recover.sh && ${sumAgain}`, false],
-  ['all', `sed -i 's/^umask 077$/umask 0/' ${undo} && ${sumAgain}`, false],
-  ['prem', 'chmod 644 recover.sh', false],
-  ['prem', 'chmod 666 README.md', false],
+  ['all', `sed -i 's/^umask 077$/umask 0/' ${script} && ${sumAgain}`, false],
+  ['manual', 'chmod 644 recover.sh', false],
+  ['manual', 'chmod 666 README.md', false],
 ])('the archive for %s, after `%s`, is intact: %s', async (host, command, isIntact) => {
   const parent = mkdtempSync(join(place, 'copy-'));
   execFileSync('tar', ['-xzf', join(place, `acme-${host}.tar.gz`), '-C', parent]);

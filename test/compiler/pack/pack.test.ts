@@ -19,17 +19,23 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
-import { type Contents, emitBundle, withTools } from '../../../compiler/bundle/bundle.ts';
 import { deliverBundle } from '../../../compiler/bundle/deliver.ts';
+import type { Contents } from '../../../compiler/bundle/manifest.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 import { createCompressor, writeArchive } from '../../../compiler/pack/archive.ts';
 import { packBundle } from '../../../compiler/pack/pack.ts';
 import { checkSignature } from '../../../compiler/pack/sign.ts';
-import { type Entry, endOfArchive, entryBlocks, isSafePath } from '../../../compiler/pack/tar.ts';
+import {
+  type Entry,
+  endOfArchive,
+  entryBlocks,
+  isSafePath,
+  readArchive,
+} from '../../../compiler/pack/tar.ts';
 import { verifyBundle } from '../../../compiler/pack/verify.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
-import { withDigest } from '../../../compiler/plan/digest.ts';
+import { emitBundle, withTools } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { diffBundles } from '../../../compiler/review/diff.ts';
 import { openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
@@ -47,13 +53,12 @@ const lost: World = { servers: ['alive', 'returning', 'returning'], clients: ['a
 const before: World = { servers: ['-', '-', '-'] };
 const templates = loadTemplates();
 
+const { tools } = unwrap(await inspectTools(directoryOf(release)));
+
 /** The files of a bundle with tools, as `plan compile --tools` makes them. */
 function contents(world: World): Contents {
-  const { tools } = unwrap(inspectTools(directoryOf(release)));
-  const plans = buildPlans(inventoryOf(world)).map((plan) =>
-    withDigest({ ...plan, tools: asPlanned(tools) }),
-  );
-  return withTools(emitBundle(plans, inventoryText(world), templates), toolFiles(tools));
+  const plan = buildPlan(inventoryOf(world), asPlanned(tools));
+  return withTools(emitBundle(plan, inventoryText(world), templates), toolFiles(tools));
 }
 
 async function made(name: string, world: World): Promise<string> {
@@ -118,49 +123,21 @@ describe('the archives', () => {
     const [, second] = archives;
     const paths = listed(second?.file ?? '');
     expect(paths).toEqual([...paths].sort());
-    expect(paths.filter((path) => path.includes('-on-') && !path.endsWith('-on-s-2.sh'))).toEqual(
-      [],
+    expect(new Set(paths.flatMap((path) => /^[sc]-\d/u.exec(path) ?? []))).toEqual(
+      new Set(['s-2']),
     );
+    expect(paths).not.toContain('AUDIT.html');
     expect(paths).toEqual(
       expect.arrayContaining([
         ...['SHA256SUMS', 'RUNBOOK.md', 'RUNBOOK.html', 'REVIEW.md', 'plan.json'],
-        ...['recover.sh', 'triage.sh', 'review.sh', 'before/snapshot-on-s-2.sh'],
-        ...['undo/undo-on-s-2.sh', `tools/${elsewhere}/etcdctl`],
+        ...['recover.sh', 'triage.sh', 'review.sh', 'before/backup.sh'],
+        ...['rollback.sh', 's-2/1-prepare.sh', `tools/${elsewhere}/etcdctl`],
       ]),
     );
     const all = execFileSync('find', [recovery, '-type', 'f', '-printf', '%P\\n'], {
       encoding: 'utf8',
     });
     expect(listed(archives.at(-1)?.file ?? '')).toEqual(all.trim().split('\n').sort());
-  });
-
-  test('before an incident, a host gets its scripts from every plan', async () => {
-    const { archives } = await packed(candidates);
-    const paths = listed(archives[1]?.file ?? '').filter((path) => path.endsWith('-on-s-2.sh'));
-    expect(new Set(paths.map((path) => path.split('/')[0]))).toEqual(
-      new Set(['s-1', 's-2', 's-3']),
-    );
-    expect(listed(archives[1]?.file ?? '').filter((path) => path.includes('tools/'))).toHaveLength(
-      3,
-    );
-  });
-
-  test('before an incident, a client host gets no copies of the documents for each recovery host', {
-    tags: ['exhaustive'],
-  }, async () => {
-    const { archives } = await packed(await made('with-client', { ...before, clients: ['-'] }));
-    const [server = [], , , client = [], all = []] = archives.map(({ file }) => listed(file));
-    expect(client.filter((path) => /^s-1\/(?!.*-on-c-1\.sh|manual\/|set-up)/u.test(path))).toEqual(
-      ['RUNBOOK.md', 'SHA256SUMS', 'plan.json', 'recover.sh', 'triage.sh'].map(
-        (name) => `s-1/${name}`,
-      ),
-    );
-    expect(server).toEqual(expect.arrayContaining(['s-2/RUNBOOK.html', 's-2/before/watch.sh']));
-    expect([server, client, all].map((paths) => paths.includes('REVIEW.html'))).toEqual([
-      false,
-      false,
-      true,
-    ]);
   });
 
   test('an archive with the same files is kept, however it was compressed', async () => {
@@ -184,8 +161,8 @@ describe('the archives', () => {
     expect(good.stdout).toContain('All checksums match.');
     writeFileSync(join(on, 'SHA256SUMS.sig'), 'a signature');
     expect(sh('bash review.sh').status).toBe(0);
-    rmSync(join(on, 'undo/undo-on-s-3.sh'));
-    expect(sh('bash review.sh').stdout).toContain('DIFFERS: undo/undo-on-s-3.sh, missing');
+    rmSync(join(on, 's-3/6-join.sh'));
+    expect(sh('bash review.sh').stdout).toContain('DIFFERS: s-3/6-join.sh, missing');
     expect(sh('bash review.sh').status).toBe(1);
   });
 
@@ -194,10 +171,10 @@ describe('the archives', () => {
     const on = unpacked(archives[0]?.file ?? '', join(out, 'host'));
     const review = () => spawnSync('bash', [join(on, 'review.sh')], { encoding: 'utf8' });
     expect(review().status).toBe(0);
-    rmSync(join(on, 's-2/recover.sh'));
-    expect(review().stdout).toContain('DIFFERS: s-2/recover.sh, missing');
-    rmSync(join(on, 's-1/plan.json'));
-    expect(review().stdout).toContain('DIFFERS: s-1/plan.json, missing');
+    for (const path of ['recover.sh', 'plan.json']) {
+      rmSync(join(on, path));
+      expect(review().stdout).toContain(`DIFFERS: ${path}, missing`);
+    }
   });
 
   // The sum is written down here: if it changes, new archives differ from those of older releases.
@@ -214,7 +191,7 @@ describe('the archives', () => {
       { path: `a/${'long/'.repeat(40)}c`, mode: 0o644, bytes: Buffer.alloc(0) },
     ];
     expect(writeArchive(file, entries.map(createCompressor())).sha256).toBe(
-      'bcf89976583a72f828dd827823b75bf7e9353b104d01e6eb5b7251fa5cd3c7b2',
+      '8798e1c6486d288b90d837445bd923354ab8015082c0ff70cfb4410a22b55422',
     );
     expect(listed(file)).toEqual(['b.sh', `${'long/'.repeat(40)}c`]);
   });
@@ -269,7 +246,7 @@ describe('the archives', () => {
 
   test.each<readonly [string, string, (directory: string) => void]>([
     ['BUN031', 'a changed file', (at) => writeFileSync(join(at, 'RUNBOOK.md'), 'changed')],
-    ['BUN032', 'a missing script', (at) => rmSync(join(at, 'undo/undo-on-s-1.sh'))],
+    ['BUN032', 'a missing script', (at) => rmSync(join(at, 'rollback.sh'))],
     ['BUN033', 'another file', (at) => writeFileSync(join(at, 'notes.txt'), '')],
     ['BUN035', 'a link', (at) => symlinkSync('recover.sh', join(at, 'link.sh'))],
     ['BUN030', 'no sums', (at) => rmSync(join(at, 'SHA256SUMS'))],
@@ -327,7 +304,11 @@ describe.each([
   test('passes compile --check, review and diff without the scripts of other hosts', {
     tags,
   }, async () => {
-    expect(await check()).toMatchObject({ exit: 0, diff: '', result: { absent } });
+    expect(await check()).toMatchObject({
+      exit: 0,
+      diff: '',
+      result: { absent: absent.toSorted() },
+    });
     expect(await reviewBundle(on, null)).toMatchObject({ exit: 0, result: { absent } });
     for (const other of [directory, on, ...(world === lost ? [join(on, 'plan.json')] : [])]) {
       for (const sides of [[on, other] as const, [other, on] as const]) {
@@ -341,12 +322,12 @@ describe.each([
   });
 
   test('each command notices if one of its own scripts is missing', { tags }, async () => {
-    const undo = world === lost ? 'undo/undo-on-s-2.sh' : 's-1/undo/undo-on-s-2.sh';
-    rmSync(join(on, undo));
+    const own = 's-2/6-join.sh';
+    rmSync(join(on, own));
     expect((await check()).diagnostics).toContainEqual(expect.objectContaining({ code: 'BUN010' }));
     expect((await reviewBundle(on, null)).diagnostics).toMatchObject([{ code: 'REV002' }]);
     const difference = await compared(directory, on);
-    expect(difference.scripts).toMatchObject([{ what: 'removed', name: undo }]);
+    expect(difference.scripts).toMatchObject([{ what: 'removed', name: own }]);
     expect(formatDiff(difference)).toContain(
       `\nCompared excluding scripts for ${absent.join(', ')}.\n`,
     );
@@ -369,7 +350,7 @@ describe('plan verify', () => {
   test('each difference is reported', async () => {
     const directory = copied();
     writeFileSync(join(directory, 'RUNBOOK.md'), 'changed');
-    rmSync(join(directory, 'undo/undo-on-s-1.sh'));
+    rmSync(join(directory, 'rollback.sh'));
     writeFileSync(join(directory, 'more.sh'), '', { mode: 0o755 });
     chmodSync(join(directory, 'triage.sh'), 0o644);
     expect(await codesOf(directory)).toEqual(['1', 'BUN031', 'BUN032', 'BUN033', 'BUN034']);
@@ -419,6 +400,14 @@ describe('plan verify', () => {
     ],
     ['no end', () => gzipSync(entryBlocks(good))],
     ['something after the end', () => gzipSync(Buffer.concat([endOfArchive, entryBlocks(good)]))],
+    ['a gap at which tar stops', () => precededBy(Buffer.alloc(512))],
+    ['an extended attribute', () => precededBy(extension('x', '23 SCHILY.xattr.user=x\n'))],
+    [
+      'more than a path',
+      () => precededBy(extension('x', '15 path=acme/a\n23 SCHILY.xattr.user=x\n')),
+    ],
+    ['a global header', () => precededBy(extension('g', '15 path=acme/a\n'))],
+    ['a long name of GNU tar', () => precededBy(extension('L', 'acme/a'))],
     ['a huge size', () => gzipSync(Buffer.concat([huge(), endOfArchive]))],
     ['a file that runs as root for everyone', () => archive({ ...good, mode: 0o4755 })],
     ['a file that every user can change', () => archive({ ...good, mode: 0o666 })],
@@ -440,6 +429,29 @@ describe('plan verify', () => {
   function retyped(type: string): Buffer {
     return summed(entryBlocks(named('acme/a')).fill(type, 156, 157));
   }
+
+  function extension(type: string, text: string): Buffer {
+    return summed(entryBlocks({ ...good, bytes: Buffer.from(text) }).fill(type, 156, 157));
+  }
+
+  function precededBy(blocks: Buffer): Buffer {
+    return gzipSync(Buffer.concat([blocks, entryBlocks(good), endOfArchive]));
+  }
+
+  test.each([1, 511, 5000])('long paths are read from chunks of %d bytes', async (size) => {
+    const entries = [
+      good,
+      { ...named(`acme/${'é/'.repeat(600)}b`), bytes: Buffer.alloc(9000, 1) },
+      named('acme/c'),
+    ];
+    const tar = Buffer.concat([...entries.map(entryBlocks), endOfArchive]);
+    async function* chunks() {
+      for (let at = 0; at < tar.length; at += size) yield tar.subarray(at, at + size);
+    }
+    const read: Entry[] = [];
+    await readArchive(chunks(), (entry) => read.push(entry));
+    expect(read).toEqual(entries);
+  });
 
   function owned(at: number, owner: string): Buffer {
     const blocks = entryBlocks(good);
@@ -490,18 +502,18 @@ describe('signatures', () => {
     expect(await codesOf(on, { signer })).toEqual(['1', 'BUN042']);
   });
 
-  test('a malformed signature is invalid, even if ssh-keygen exits before reading the manifest', () => {
+  test('a malformed signature is invalid, even if ssh-keygen exits before reading the manifest', async () => {
     const largerThanAPipe = 'x'.repeat(4 * 1024 * 1024);
-    expect(checkSignature(largerThanAPipe, 'no signature', signer)).toMatchObject({
+    expect(await checkSignature(largerThanAPipe, 'no signature', signer)).toMatchObject({
       valid: false,
       ran: true,
     });
   });
 
-  test('an ssh-keygen that is killed has not checked the signature', () => {
+  test('an ssh-keygen that is killed has not checked the signature', async () => {
     writeFileSync(join(place, 'ssh-keygen'), '#!/bin/sh\nkill -KILL $$\n', { mode: 0o755 });
     vi.stubEnv('PATH', place);
-    expect(checkSignature('', 'no signature', signer)).toEqual({
+    expect(await checkSignature('', 'no signature', signer)).toEqual({
       valid: false,
       ran: false,
       message: 'ssh-keygen was killed by SIGKILL',

@@ -1,11 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import type { Inventory } from '../../../compiler/inventory/schema.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
+import { formatCommand, listCommands } from '../../../compiler/plan/steps.ts';
 import { inventoryOf, planOf, scriptTexts, type World } from '../inventories.ts';
 
-/** The paths of the recovery, in the order of execution. */
+/** The commands of the recovery in order, in parentheses if they run only when needed. */
 function pathsOf(world: World): readonly string[] {
-  return planOf(world).scripts.flatMap(({ path, order }) => (order === null ? [] : path));
+  return listCommands(planOf(world))
+    .filter(({ role }) => role !== 're-add' && role !== 'client-swarm')
+    .map((step) => (step.when === 'always' ? formatCommand(step) : `(${formatCommand(step)})`));
 }
 
 type TestCase = readonly [string, { readonly given: World; readonly want: readonly string[] }];
@@ -16,17 +19,17 @@ const paths: readonly TestCase[] = [
     {
       given: { servers: ['alive', 'returning', 'returning'] },
       want: [
-        '01-prepare-on-s-1.sh',
-        '02-restore-on-s-1.sh',
-        '03-rewrite-on-s-1.sh',
-        '04-start-on-s-1.sh',
-        '05-reattach-on-s-2.sh',
-        '06-reattach-on-s-3.sh',
-        'if-needed/01-remove-s-2-on-s-1.sh',
-        'if-needed/02-remove-s-3-on-s-1.sh',
-        'if-needed/03-join-on-s-2.sh',
-        'if-needed/04-join-on-s-3.sh',
-        '07-verify-on-s-1.sh',
+        's-1/1-prepare.sh',
+        's-1/2-restore.sh',
+        's-1/3-rewrite.sh',
+        's-1/4-start.sh',
+        's-2/6-reattach.sh',
+        's-3/6-reattach.sh',
+        '(s-1/5-remove.sh --target s-2)',
+        '(s-1/5-remove.sh --target s-3)',
+        '(s-2/6-join.sh)',
+        '(s-3/6-join.sh)',
+        's-1/8-verify.sh',
       ],
     },
   ],
@@ -35,14 +38,14 @@ const paths: readonly TestCase[] = [
     {
       given: { servers: ['alive', 'replaced', 'gone'] },
       want: [
-        '01-prepare-on-s-1.sh',
-        '02-restore-on-s-1.sh',
-        '03-rewrite-on-s-1.sh',
-        '04-start-on-s-1.sh',
-        '05-remove-s-2-on-s-1.sh',
-        '06-remove-s-3-on-s-1.sh',
-        '07-join-on-s-2.sh',
-        '08-verify-on-s-1.sh',
+        's-1/1-prepare.sh',
+        's-1/2-restore.sh',
+        's-1/3-rewrite.sh',
+        's-1/4-start.sh',
+        's-1/5-remove.sh --target s-2',
+        's-1/5-remove.sh --target s-3',
+        's-2/6-join.sh',
+        's-1/8-verify.sh',
       ],
     },
   ],
@@ -51,14 +54,14 @@ const paths: readonly TestCase[] = [
     {
       given: { servers: ['alive', 'returning', 'gone'], recovery: { rejoin: 'guide' } },
       want: [
-        '01-prepare-on-s-1.sh',
-        '02-restore-on-s-1.sh',
-        '03-rewrite-on-s-1.sh',
-        '04-start-on-s-1.sh',
-        '05-remove-s-2-on-s-1.sh',
-        '06-remove-s-3-on-s-1.sh',
-        '07-join-on-s-2.sh',
-        '08-verify-on-s-1.sh',
+        's-1/1-prepare.sh',
+        's-1/2-restore.sh',
+        's-1/3-rewrite.sh',
+        's-1/4-start.sh',
+        's-1/5-remove.sh --target s-2',
+        's-1/5-remove.sh --target s-3',
+        's-2/6-join.sh',
+        's-1/8-verify.sh',
       ],
     },
   ],
@@ -67,28 +70,28 @@ const paths: readonly TestCase[] = [
     {
       given: { servers: ['lost', 'alive', 'lost'], clients: ['alive', 'replaced', 'gone', 'lost'] },
       want: [
-        '01-prepare-on-s-2.sh',
-        '02-restore-on-s-2.sh',
-        '03-rewrite-on-s-2.sh',
-        '04-start-on-s-2.sh',
-        '05-reattach-on-s-1.sh',
-        '06-reattach-on-s-3.sh',
-        'if-needed/01-remove-s-1-on-s-2.sh',
-        'if-needed/02-remove-s-3-on-s-2.sh',
-        'if-needed/03-remove-c-1-on-s-2.sh',
-        '07-remove-c-2-on-s-2.sh',
-        '08-remove-c-3-on-s-2.sh',
-        'if-needed/04-remove-c-4-on-s-2.sh',
-        'if-needed/05-join-on-s-1.sh',
-        'if-needed/06-join-on-s-3.sh',
-        'if-needed/07-clear-on-c-1.sh',
-        'if-needed/08-join-client-c-1-on-s-2.sh',
-        '09-clear-on-c-2.sh',
-        '10-join-client-c-2-on-s-2.sh',
-        'if-needed/09-clear-on-c-4.sh',
-        'if-needed/10-join-client-c-4-on-s-2.sh',
-        '11-start-clients-on-s-2.sh',
-        '12-verify-on-s-2.sh',
+        's-2/1-prepare.sh',
+        's-2/2-restore.sh',
+        's-2/3-rewrite.sh',
+        's-2/4-start.sh',
+        's-1/6-reattach.sh',
+        's-3/6-reattach.sh',
+        '(s-2/5-remove.sh --target s-1)',
+        '(s-2/5-remove.sh --target s-3)',
+        '(s-2/5-remove.sh --target c-1)',
+        's-2/5-remove.sh --target c-2',
+        's-2/5-remove.sh --target c-3',
+        '(s-2/5-remove.sh --target c-4)',
+        '(s-1/6-join.sh)',
+        '(s-3/6-join.sh)',
+        '(c-1/7-clear.sh)',
+        '(s-2/7-join-client.sh --target c-1)',
+        'c-2/7-clear.sh',
+        's-2/7-join-client.sh --target c-2',
+        '(c-4/7-clear.sh)',
+        '(s-2/7-join-client.sh --target c-4)',
+        's-2/7-start-clients.sh',
+        's-2/8-verify.sh',
       ],
     },
   ],
@@ -101,11 +104,11 @@ const paths: readonly TestCase[] = [
         swarm: { stackFile: '/root/s.yaml' },
       },
       want: [
-        '01-prepare-on-s-1.sh',
-        '02-restore-on-s-1.sh',
-        '03-rewrite-on-s-1.sh',
-        '04-start-on-s-1.sh',
-        '05-verify-on-s-1.sh',
+        's-1/1-prepare.sh',
+        's-1/2-restore.sh',
+        's-1/3-rewrite.sh',
+        's-1/4-start.sh',
+        's-1/8-verify.sh',
       ],
     },
   ],
@@ -113,17 +116,6 @@ const paths: readonly TestCase[] = [
 
 test.each(paths)('scripts are in the expected order: %s', (_, { given, want }) => {
   expect(pathsOf(given)).toEqual(want);
-});
-
-test('script numbers are padded to one width per directory, even beyond 99', () => {
-  const paths = pathsOf({
-    servers: ['alive', ...Array.from({ length: 12 }, () => 'returning' as const)],
-    clients: Array.from({ length: 40 }, () => 'replaced' as const),
-  });
-  expect(paths[4]).toBe('005-reattach-on-s-2.sh');
-  expect(paths[15]).toBe('016-reattach-on-s-13.sh');
-  expect(paths[16]).toBe('if-needed/01-remove-s-2-on-s-1.sh');
-  expect(paths.at(-1)).toBe('137-verify-on-s-1.sh');
 });
 
 describe('derived plan settings', () => {
@@ -134,27 +126,20 @@ describe('derived plan settings', () => {
       swarm: { stackFile: '/root/s.yaml' },
     };
     const window = (world: World) =>
-      scriptTexts(planOf(world)).get('03-rewrite-on-s-1.sh')?.includes('--auth-token');
+      scriptTexts(planOf(world)).get('s-1/3-rewrite.sh')?.includes('--auth-token');
     expect(window(lost)).toBe(false);
     expect(window({ ...lost, clients: ['alive'] })).toBe(true);
     expect(window({ servers: ['alive', 'returning', 'gone'] })).toBe(true);
   });
 
-  test('each script names the next: of its own host if it is an if-needed script, else the next expected one', () => {
-    const plan = planOf({ servers: ['alive', 'returning', 'returning'] });
-    const next = new Map(plan.scripts.map((script) => [script.path, script.next]));
-    expect(next.get('04-start-on-s-1.sh')).toBe('05-reattach-on-s-2.sh, on s-2 (10.0.1.2)');
-    expect(next.get('03-rewrite-on-s-1.sh')).toBe('04-start-on-s-1.sh, here on s-1');
-    expect(next.get('if-needed/02-remove-s-3-on-s-1.sh')).toBe(
-      '07-verify-on-s-1.sh, here on s-1; if s-3 comes back, first if-needed/04-join-on-s-3.sh, on s-3 (10.0.1.3)',
-    );
-    expect(next.get('if-needed/03-join-on-s-2.sh')).toBe('07-verify-on-s-1.sh, on s-1 (10.0.1.1)');
-  });
-
-  test('before an incident there is a plan for each server host', () => {
-    const plans = buildPlans(inventoryOf({ servers: ['-', '-', '-'], clients: ['-'] }));
-    expect(plans.map((plan) => plan.name)).toEqual(['acme-s-1', 'acme-s-2', 'acme-s-3']);
-    expect(plans.map((plan) => plan.quorum.verdict)).toEqual(['unknown', 'unknown', 'unknown']);
+  test('before an incident any server can be the recovery host, and the others are told which', () => {
+    const plan = planOf({ servers: ['-', '-', '-'], clients: ['-'] });
+    expect(plan).toMatchObject({ name: 'acme', recovery: { host: null } });
+    expect(listCommands(plan, 's-2').slice(3, 6).map(formatCommand)).toEqual([
+      's-2/4-start.sh',
+      's-1/6-reattach.sh --recovery-host s-2',
+      's-3/6-reattach.sh --recovery-host s-2',
+    ]);
   });
 
   test('notes and timer settings do not change the inventory digest, so a recovery can continue', () => {
@@ -163,7 +148,7 @@ describe('derived plan settings', () => {
       recovery: { host: 's-1' },
     });
     const digests = (...inventories: readonly Inventory[]) =>
-      new Set(inventories.map((each) => buildPlans(each)[0]?.inventory));
+      new Set(inventories.map((each) => buildPlan(each).inventory));
     const hosts = inventory.hosts.map((host) => ({ ...host, notes: 'in room B' }));
     const because = { ...inventory.recovery, because: 'it holds the most' };
     const before = { ...inventory.before, keep: 30 };

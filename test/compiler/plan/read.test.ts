@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { serializePlan } from '../../../compiler/bundle/bundle.ts';
+import { serializePlan } from '../../../compiler/pipeline/assemble.ts';
 import { planDigest, withDigest } from '../../../compiler/plan/digest.ts';
 import { planFormat } from '../../../compiler/plan/format.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
@@ -9,7 +9,7 @@ const worlds: readonly World[] = [
   { servers: ['alive', 'returning', 'replaced', 'gone', 'lost'], clients: ['alive', 'replaced'] },
   {
     servers: ['-', '-', '-'],
-    before: { hour: 23, keep: 30, rsync: 'nas:acme/', rclone: 's3:acme' },
+    before: { hour: 23, keep: 30, rsync: 'nas:acme/', rclone: 's3:acme', allowUnencrypted: true },
   },
   { servers: ['alive', 'lost', 'lost'], recovery: { rejoin: 'guide', restart: 'all-at-once' } },
   {

@@ -3,12 +3,12 @@
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import { isRecoveryScript } from '../../../compiler/emit/parts.ts';
 import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { sha256 } from '../../../compiler/io/sha256.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 
 /** Two of three servers lost. */
@@ -16,7 +16,7 @@ export const lost: World = { servers: ['alive', 'returning', 'returning'] };
 
 /** The files of the bundle of a world. */
 export function filesOf(world: World): readonly EmittedFile[] {
-  return [...emitBundle(buildPlans(inventoryOf(world)), inventoryText(world), loadTemplates())];
+  return [...emitBundle(buildPlan(inventoryOf(world)), inventoryText(world), loadTemplates())];
 }
 
 /** Writes files to a new directory with a space and a quote in its name. */

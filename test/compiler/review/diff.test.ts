@@ -2,11 +2,11 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { emitBundle } from '../../../compiler/bundle/bundle.ts';
 import type { EmittedFile } from '../../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import { type Difference, diffBundles } from '../../../compiler/review/diff.ts';
 import { type DiffInput, openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatSummary, summarizeDiff } from '../../../compiler/review/diff-summary.ts';
@@ -45,7 +45,7 @@ function changed(from: string, to: string): string {
   const text = inventoryText(lost).replace(from, to);
   const parsed = parseInventory(text, 'changed.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  return place([...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())]);
+  return place([...emitBundle(buildPlan(parsed.inventory), text, loadTemplates())]);
 }
 
 test('identical bundles and plans have no differences', async () => {
@@ -96,25 +96,23 @@ test('the differences in the lists of changes come first', async () => {
     await compared(place(filesOf({ ...lost, recovery: { revisionBump: 7 } }))),
   );
   expect(words).toMatch(
-    /^What the scripts change\n {2}in 1 script: 01-prepare-on-s-1.sh\n {4}- etcdutl .* 1000000000 .*\n {4}\+ etcdutl .* --bump-revision 7 /u,
+    /^What the scripts change\n {2}in 1 script: s-1\/1-prepare.sh\n {4}- etcdutl .* 1000000000 .*\n {4}\+ etcdutl .* --bump-revision 7 /u,
   );
 });
 
 test('what the old bundle could not change comes before all else', async () => {
   const reportOnly = place(filesOf({ ...lost, recovery: { repairRows: false } }));
   expect(formatDiff(await compared(old, reportOnly))).toMatch(
-    /^New changes, .*\n {2}in 1 script: if-needed\/repair-on-s-1\.sh\n {4}\+ /u,
+    /^New changes, .*\n {2}in 1 script: databases\/repair\.sh\n {4}\+ /u,
   );
   expect((await compared(reportOnly)).newChanges).toEqual([]);
 });
 
-test('scripts are matched by role and host, whatever their numbers', async () => {
+test('a new client host adds its scripts, and renames none', async () => {
   const withClients = (count: number) =>
     place(filesOf({ ...lost, clients: Array(count).fill('alive') }));
   const difference = await compared(withClients(2), withClients(1));
-  expect(difference.renamed).toContainEqual(
-    expect.objectContaining({ name: expect.stringMatching(/-join-on-s-2\.sh$/u) }),
-  );
+  expect(difference.renamed).toEqual([]);
   expect(difference.scripts.length).toBeGreaterThan(0);
   for (const { what, name } of difference.scripts)
     expect(`${what} ${name}`).toMatch(/^added .*c-2/u);
@@ -147,7 +145,7 @@ test('a changed template line is shown with its function and the number of scrip
   );
 });
 
-const first = scripts[0] ?? '';
+const first = scripts.find((path) => path.endsWith('/1-prepare.sh')) ?? '';
 const byHand = (path: string, change: (text: string) => string) => {
   const after = place(files);
   edit(after, path, change);
@@ -159,9 +157,9 @@ test.each<readonly [string, () => string, string]>([
     'a command',
     () =>
       byHand(first, (text) =>
-        text.replace('create_marker_file old-logins', 'create_marker_file other'),
+        text.replace('flag_recovery_in_progress "', 'flag_recovery_in_progress other "'),
       ),
-    `  command create_marker_file changed in 1 script: ${first}\n    - `,
+    `  command flag_recovery_in_progress changed in 1 script: ${first}\n    - `,
   ],
   [
     'a command more',
@@ -170,8 +168,8 @@ test.each<readonly [string, () => string, string]>([
   ],
   [
     'a guard less',
-    () => byHand(first, (text) => text.replace('\n  require_expected_host_and_tools\n', '\n')),
-    `  check require_expected_host_and_tools removed in 1 script: ${first}\n`,
+    () => byHand(first, (text) => text.replace('\n  require_fencing\n', '\n')),
+    `  check require_fencing removed in 1 script: ${first}\n`,
   ],
   [
     'a value',
@@ -187,10 +185,7 @@ test.each<readonly [string, () => string, string]>([
     'the order of guards',
     () =>
       byHand(first, (text) =>
-        text.replace(
-          /^( {2}require_expected_host_and_tools\n)( {2}.*\n)/mu,
-          (_, a: string, b: string) => b + a,
-        ),
+        text.replace(/^( {2}require_fencing\n)( {2}.*\n)/mu, (_, a: string, b: string) => b + a),
       ),
     `  check order changed in 1 script: ${first}\n`,
   ],
@@ -301,12 +296,9 @@ test('the summary warns of a setting that weakens the recovery', async () => {
   expect(summary).toMatch(/^Inventory\n {2}before\.keep: 14 -> 1\n {4}Warning: .*\nThe shared/u);
 });
 
-test.each(['triage.sh', '01-prepare-on-s-1.sh'])(
-  'the summary notices an edit of %s',
-  async (name) => {
-    const edited = files.map((file) =>
-      file.path === name ? { ...file, text: `${file.text}id\n` } : file,
-    );
-    expect(await summarize(place(edited))).toMatch(/may differ\. The new bundle is not/u);
-  },
-);
+test.each(['triage.sh', 's-1/1-prepare.sh'])('the summary notices an edit of %s', async (name) => {
+  const edited = files.map((file) =>
+    file.path === name ? { ...file, text: `${file.text}id\n` } : file,
+  );
+  expect(await summarize(place(edited))).toMatch(/may differ\. The new bundle is not/u);
+});

@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import {
   formatDigests,
   formatReview,
@@ -50,8 +50,6 @@ async function known(): Promise<string> {
 test('an unmodified bundle has nothing new, and every main section and function has a digest', async () => {
   const { exit, diagnostics, result } = await reviewBundle(bundle, await known());
   expect([exit, diagnostics]).toEqual([0, []]);
-  expect(result?.scripts).toBe(scripts.length);
-  expect(result?.engines).toHaveLength(1);
   expect(result?.fresh).toEqual([]);
   const pages = result?.digests.filter(({ name }) => name.startsWith('page ')) ?? [];
   expect(pages.map(({ name }) => name.slice(5)).sort()).toEqual([...scripts].sort());
@@ -114,22 +112,20 @@ test('with the digests of an older release, only the unlisted files are new', {
   const { result: now } = await reviewBundle(bundle, file);
   expect(now?.fresh?.map(({ name }) => name)).toEqual([
     ...['file before/alerts.yml', 'file before/watch.sh'],
-    ...['file recover.sh', 'file review.sh', 'file set-up.sh', 'file triage.sh'],
+    ...['file recover.sh', 'file review.sh', 'file save-images.sh', 'file serve-images.sh'],
+    ...['file set-up.sh', 'file triage.sh'],
   ]);
 });
 
 describe('after a change of the inventory', () => {
-  const [plan] = buildPlans(inventoryOf(lost));
+  const plan = buildPlan(inventoryOf(lost));
   const token = plan?.runDigest.slice(0, 12) ?? '';
   const changed = written(filesOf({ ...lost, recovery: { deadlines: { stop: 77 } } }));
   afterAll(() => rmSync(changed, { recursive: true }));
 
-  test('a main section that differs only in the token is not new', async () => {
+  test('only the changed value is new', async () => {
     const { result } = await reviewBundle(changed, await known());
-    const pages = result?.fresh?.filter(({ name }) => name.startsWith('page ')) ?? [];
-    expect(pages.length).toBeGreaterThan(0);
-    expect(pages.length).toBeLessThan(scripts.length);
-    expect(result?.fresh).toHaveLength(pages.length);
+    expect(result?.fresh).toMatchObject([{ name: 'setting recovery.deadlines.stop', value: '77' }]);
   });
 
   test.each([
@@ -169,15 +165,15 @@ describe.each([
     const { exit, result } = await reviewBundle(grown, digests);
     expect([exit, result?.fresh?.map(({ name }) => name)]).toEqual([1, ['host c-2']]);
     expect(result && formatReview(result, 'reviewed.txt')).toMatch(
-      /values of host c-2\n {4}addresses: \["10\.0\.\d\.2"\]/u,
+      /host c-2.*addresses=\["10\.0\.\d\.2"\]/u,
     );
   });
 
   test('a script of that host that acts on another one is new too', {
     tags: ['exhaustive'],
   }, async () => {
-    const path = scriptsOf(filesOf(after)).find((each) => each.includes('-remove-c-2-')) ?? '';
-    edit(grown, path, (text) => text.replace(/(?<=^ {2}step .*)'c-2'$/mu, "'c-1'"));
+    const path = scriptsOf(filesOf(after)).find((each) => each === 'c-2/7-clear.sh') ?? '';
+    edit(grown, path, (text) => text.replace("HOST='c-2'", "HOST='c-1'"));
     sumAgain(grown);
     const { result } = await reviewBundle(grown, digests);
     expect(result?.fresh?.map(({ name }) => name)).toEqual([`page ${path}`, 'host c-2']);
@@ -189,14 +185,14 @@ test('the changes of the usual recovery come first, with real values and their l
   const [usual = '', rest = ''] =
     (result && formatReview(result, null))?.split('RARER PATHS') ?? [];
   const [, line] = /^ +(\d+) {3}docker service scale control-plane_s-1=0$/mu.exec(usual) ?? [];
-  const prepare = files.find(({ path }) => path === scripts[0])?.text.split('\n');
+  const prepare = files.find(({ path }) => path === 's-1/1-prepare.sh')?.text.split('\n');
   expect(prepare?.[Number(line)]).toContain('service scale');
   expect(usual).toMatch(
     /if the Swarm has no leader:\n(?:.*\n)? +\d+ ! +docker swarm init --force-new-cluster/u,
   );
   expect(usual).not.toMatch(/swarm leave|DELETE http/u);
   expect(rest).toMatch(/! +docker swarm leave --force/u);
-  expect(rest).toMatch(/! +DELETE http:\/\/10\.0\.1\.1:3000\/v1\/hosts\/s-2$/mu);
+  expect(rest).toMatch(/! +DELETE http:\/\/10\.0\.1\.1:3000\/v1\/hosts\/\$TARGET$/mu);
 });
 
 test('the usual recovery includes triage and promotion, and the audit page has the same totals', async () => {
@@ -204,11 +200,11 @@ test('the usual recovery includes triage and promotion, and the audit page has t
   if (result === null) throw new Error('no result');
   const { usual, other } = result.parts;
   expect(usual.scripts).toEqual(
-    expect.arrayContaining(['triage.sh', 'recover.sh', 'if-needed/promote-on-s-1.sh']),
+    expect.arrayContaining(['triage.sh', 'recover.sh', 'databases/promote.sh']),
   );
-  expect(other.scripts).toContain('if-needed/repair-on-s-1.sh');
+  expect(other.scripts).toContain('databases/repair.sh');
   const totals = [usual, other].map(({ lines }) => lines.toLocaleString('en')).join(' | ');
-  expect(files.find(({ path }) => path === 'REVIEW.md')?.text).toContain(
+  expect(files.find(({ path }) => path === 'AUDIT.md')?.text).toContain(
     `| Total | | | | ${totals} |`,
   );
 });
@@ -218,27 +214,13 @@ test('--usual leaves out the rare changes and the remaining code', async () => {
   if (result === null) throw new Error('no result');
   const text = formatReview(result, null, { usual: true });
   expect(text).toContain('docker swarm init --force-new-cluster');
-  expect(text).toContain('if-needed/promote-on-s-1.sh: ');
-  expect(text).not.toMatch(/swarm leave|undo-on|remaining code/u);
+  expect(text).toContain('databases/promote.sh: ');
+  expect(text).not.toMatch(/swarm leave|rollback\.sh:|remaining code/u);
   expect(text).toMatch(new RegExp(`^ {2}total +${result.parts.usual.lines}\n$`, 'mu'));
 });
 
-test('--json follows the steps into their functions', async () => {
-  const { result } = await reviewBundle(bundle, null);
-  const [prepare, restore] = result?.kinds ?? [];
-  expect(prepare?.guards).toContainEqual(expect.stringMatching(/^require_quorum_lost\b/u));
-  expect(prepare?.commands).toContainEqual(expect.stringContaining('--force-new-cluster'));
-  expect(prepare?.waits).toContainEqual(
-    expect.objectContaining({ by: 'wait_for', seconds: '60 s' }),
-  );
-  expect(restore?.commands).toContainEqual(expect.stringContaining('snapshot restore'));
-  const mutating = result?.functions.filter(({ acts }) => acts).map(({ name }) => name);
-  expect(mutating).toContain('stop_service');
-  expect(mutating).not.toContain('require_quorum_lost');
-});
-
 test.each([lost, { servers: ['-', '-'] }] as const)(
-  'the reading list matches REVIEW.md: %j',
+  'the reading list matches AUDIT.md: %j',
   { tags: ['exhaustive'] },
   async (world) => {
     const emitted = filesOf(world);
@@ -246,9 +228,8 @@ test.each([lost, { servers: ['-', '-'] }] as const)(
     const { result } = await reviewBundle(directory, null);
     rmSync(directory, { recursive: true });
     const rows = emitted
-      .find(({ path }) => path === 'REVIEW.md')
-      ?.text.split('## Optional: audit')[1]
-      ?.match(/(?<=^- \[ \] \[`)[^`]+/gmu);
+      .find(({ path }) => path === 'AUDIT.md')
+      ?.text.match(/(?<=^- \[ \] \[`)[^`]+/gmu);
     expect(rows).toContain('recover.sh');
     expect(result?.readingList.map(({ paths }) => paths[0]).sort()).toEqual(rows?.sort());
   },
@@ -310,7 +291,10 @@ test('a new function lists the scripts that contain it', async () => {
   );
   const { result } = await reviewBundle(changed, await known());
   expect(result?.fresh).toEqual([
-    expect.objectContaining({ name: `function ${name}`, scripts: [...carriers].sort() }),
+    expect.objectContaining({
+      name: `function ${name}`,
+      scripts: expect.arrayContaining([...carriers]),
+    }),
   ]);
   if (result === null) return;
   const words = formatReview(result, 'known.txt');

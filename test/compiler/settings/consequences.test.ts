@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { buildPlan } from '../../../compiler/plan/build.ts';
 import {
   consequences,
   describeSetting,
@@ -14,7 +14,7 @@ const hosts = [1, 2, 3].map((n) => ({ id: `s-${n}`, addresses: [`10.0.0.${n}`], 
 
 function describeInventory(settings: object) {
   const text = JSON.stringify({ cluster: 'acme', hosts, ...settings });
-  const inventory = readInventory(buildPlans(unwrap(parseInventory(text, 'a.json')).inventory)[0]);
+  const inventory = readInventory(buildPlan(unwrap(parseInventory(text, 'a.json')).inventory));
   if (inventory === null) throw new Error('no inventory');
   const particular = listSettings(inventory).filter(({ isDefault }) => !isDefault);
   return {
@@ -60,14 +60,18 @@ test.each([
   ['before', 'rsync', 'backup.example.com:acme/', false],
   ['before', 'rclone', 's3/acme', true],
 ])('%s.%s as %j is listed, and whether it is a warning: %s', (object, name, value, isWarning) => {
-  const { keys, warned } = describeInventory({ [object]: { [name]: value } });
-  expect(keys).toEqual([`${object}.${name}`]);
-  expect(warned).toEqual(isWarning ? keys : []);
+  const consent = /^r(?:sync|clone)$/u.test(name) ? { allowUnencrypted: true } : {};
+  const { keys, warned } = describeInventory({ [object]: { [name]: value, ...consent } });
+  expect(keys).toEqual([name, ...Object.keys(consent)].map((key) => `${object}.${key}`));
+  expect(warned).toEqual(isWarning ? [`${object}.${name}`] : []);
 });
 
 test.each([
   [{}, /^No backup leaves the cluster[^\n]*$/u],
-  [{ before: { rclone: 's3:acme' } }, /^The copies are not encrypted[^\n]*$/u],
+  [
+    { before: { rclone: 's3:acme', allowUnencrypted: true } },
+    /^The copies are not encrypted[^\n]*$/u,
+  ],
   [{ recovery: { host: 's-2' } }, /works only if s-2 survives/u],
 ])('the gaps of %j', (settings, words) => {
   expect(describeInventory(settings).gaps).toMatch(words);

@@ -3,7 +3,7 @@
 import { readFileSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { serializePlan } from '../../../compiler/bundle/bundle.ts';
+import { serializePlan } from '../../../compiler/pipeline/assemble.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { readElf } from '../../../compiler/tools/elf.ts';
@@ -22,8 +22,8 @@ import { unwrap } from '../../tools/unwrap.ts';
 import { planOf } from '../inventories.ts';
 import { commandHere, directoryOf, elsewhere, program, release } from './programs.ts';
 
-function codesOf(root: string): readonly string[] {
-  return inspectTools(root).diagnostics.map(({ code }) => code);
+async function codesOf(root: string): Promise<readonly string[]> {
+  return (await inspectTools(root)).diagnostics.map(({ code }) => code);
 }
 
 describe('finding tools', () => {
@@ -32,8 +32,8 @@ describe('finding tools', () => {
     ['a directory for each architecture', prefixed(`${elsewhere}/`)],
     ['as released', prefixed(`etcd-v3.6.8-linux-${elsewhere}/`)],
     ['a bundle of tools', prefixed(`tools/${elsewhere}/`)],
-  ])('%s', (_, files) => {
-    const { tools, diagnostics } = unwrap(inspectTools(directoryOf(files)));
+  ])('%s', async (_, files) => {
+    const { tools, diagnostics } = unwrap(await inspectTools(directoryOf(files)));
     expect(diagnostics).toEqual([]);
     expect(
       tools.map(({ name, architecture, version, ran }) => [name, architecture, version, ran]),
@@ -44,7 +44,7 @@ describe('finding tools', () => {
     ]);
   });
 
-  test('jq is found under its release file names, and other files are ignored', () => {
+  test('jq is found under its release file names, and other files are ignored', async () => {
     const jq = program('\0jq-1.8.1\0');
     const root = directoryOf({
       ...release,
@@ -53,24 +53,24 @@ describe('finding tools', () => {
       'etcd-v3.6.8-linux-amd64.tar.gz': 'not read',
       'jq-macos-arm64': 'not read',
     });
-    const { tools, diagnostics } = unwrap(inspectTools(root));
+    const { tools, diagnostics } = unwrap(await inspectTools(root));
     expect(diagnostics).toEqual([]);
     expect(tools.at(-1)).toMatchObject({ name: 'jq', version: '1.8.1' });
   });
 
-  test('a directory that has ACE is accepted, and ACE is left out', () => {
+  test('a directory that has ACE is accepted, and ACE is left out', async () => {
     const ace = program('build\t-ldflags="-s -w -X main.version=2.1.0"\n');
-    const { tools } = unwrap(inspectTools(directoryOf({ ...release, 'ace-2.1.0/ace': ace })));
+    const { tools } = unwrap(await inspectTools(directoryOf({ ...release, 'ace-2.1.0/ace': ace })));
     expect(tools).toEqual(expect.not.arrayContaining([expect.objectContaining({ name: 'ace' })]));
   });
 
-  test('the same file twice counts once', () => {
-    expect(codesOf(directoryOf({ ...release, 'again/etcd': release.etcd }))).toEqual([]);
+  test('the same file twice counts once', async () => {
+    expect(await codesOf(directoryOf({ ...release, 'again/etcd': release.etcd }))).toEqual([]);
   });
 
-  test('a program for this machine is run once', () => {
+  test('a program for this machine is run once', async () => {
     const here = process.arch === 'arm64' ? 'arm64' : 'amd64';
-    expect(detectVersion('jq', here, commandHere('jq'))).toMatchObject({ ran: true });
+    expect(await detectVersion('jq', here, commandHere('jq'))).toMatchObject({ ran: true });
   });
 });
 
@@ -98,23 +98,23 @@ describe('rejected tools', () => {
     ['TOOL007', 'no version', { ...release, etcd: program('nothing') }],
     ['TOOL007', 'two versions', { ...release, jq: program('\x001.6\x00\x001.7\0') }],
     ['TOOL007', 'it runs here and says nothing', { ...release, etcdctl: commandHere('true') }],
-  ])('%s: %s', (code, _, files) => {
-    const { ok, diagnostics } = inspectTools(directoryOf(files));
+  ])('%s: %s', async (code, _, files) => {
+    const { ok, diagnostics } = await inspectTools(directoryOf(files));
     expect(ok).toBe(false);
     expect(
       diagnostics.filter(({ severity }) => severity === 'error').map((each) => each.code),
     ).toEqual([code]);
   });
 
-  test('TOOL001: no directory', () => {
-    expect(codesOf('/nonexistent')).toEqual(['TOOL001']);
-    expect(codesOf(join(directoryOf({ file: '' }), 'file'))).toEqual(['TOOL001']);
+  test('TOOL001: no directory', async () => {
+    expect(await codesOf('/nonexistent')).toEqual(['TOOL001']);
+    expect(await codesOf(join(directoryOf({ file: '' }), 'file'))).toEqual(['TOOL001']);
   });
 
-  test('TOOL003: symlinks are not followed, and files have a size limit', () => {
+  test('TOOL003: symlinks are not followed, and files have a size limit', async () => {
     const root = directoryOf({ ...release });
     symlinkSync('etcd', join(root, 'jq'));
-    const [found] = inspectTools(root).diagnostics;
+    const [found] = (await inspectTools(root)).diagnostics;
     expect(found).toMatchObject({
       code: 'TOOL003',
       what: 'jq cannot be used: it is a symbolic link',
@@ -122,11 +122,11 @@ describe('rejected tools', () => {
     rmSync(join(root, 'jq'));
     writeFileSync(join(root, 'jq'), '');
     truncateSync(join(root, 'jq'), 257 * 1024 * 1024);
-    expect(codesOf(root)).toEqual(['TOOL003']);
+    expect(await codesOf(root)).toEqual(['TOOL003']);
   });
 
-  test('all problems are reported at once', () => {
-    expect(codesOf(directoryOf({ etcd: 'text', etcdctl: '#!/bin/sh', jq: '' }))).toEqual([
+  test('all problems are reported at once', async () => {
+    expect(await codesOf(directoryOf({ etcd: 'text', etcdctl: '#!/bin/sh', jq: '' }))).toEqual([
       'TOOL004',
       'TOOL004',
       'TOOL004',
@@ -134,12 +134,12 @@ describe('rejected tools', () => {
   });
 });
 
-test('a dynamically linked program lists its loader and libraries', () => {
+test('a dynamically linked program lists its loader and libraries', async () => {
   const bytes = program('', ['libjq.so.1', 'libc.so.6']);
   const needed = ['/lib/ld.so', 'libjq.so.1', 'libc.so.6'];
   expect(readElf(bytes)).toEqual({ ok: true, architecture: elsewhere, needed });
   const root = directoryOf({ ...release, jq: program('\x001.6\0', ['libc.so.6']) });
-  const { tools, diagnostics } = unwrap(inspectTools(root));
+  const { tools, diagnostics } = unwrap(await inspectTools(root));
   expect(tools.length).toBe(4);
   expect(diagnostics.map(({ code, what }) => `${code} ${what}`)).toEqual([
     `TOOL008 jq for ${elsewhere} needs /lib/ld.so, libc.so.6`,
@@ -168,8 +168,8 @@ test('versions', () => {
 describe('the plan and its tools', () => {
   const plan = planOf({ servers: ['alive', 'lost', 'lost'] });
 
-  test('the tools of a plan must be next to it or one level up, and unchanged', () => {
-    const { tools } = unwrap(inspectTools(directoryOf({ ...release })));
+  test('the tools of a plan must be next to it or one level up, and unchanged', async () => {
+    const { tools } = unwrap(await inspectTools(directoryOf({ ...release })));
     const planned = asPlanned(tools);
     const root = directoryOf(prefixed(`tools/${elsewhere}/`));
     expect(findPlannedTools(root, planned).diagnostics).toEqual([]);
@@ -184,17 +184,17 @@ describe('the plan and its tools', () => {
     ]);
   });
 
-  test('a file that changes after it was checked is not bundled', () => {
+  test('a file that changes after it was checked is not bundled', async () => {
     const root = directoryOf({ ...release });
-    const { tools } = unwrap(inspectTools(root));
+    const { tools } = unwrap(await inspectTools(root));
     expect([...toolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
     writeFileSync(join(root, 'etcd'), program('other'));
     expect(() => [...toolFiles(tools)]).toThrow('changed after it was inspected');
   });
 
-  test('plan.json without tools does not mention them; tools out of order are refused', () => {
+  test('plan.json without tools does not mention them; tools out of order are refused', async () => {
     expect(serializePlan(plan)).not.toContain('"tools"');
-    const tools = asPlanned(unwrap(inspectTools(directoryOf({ ...release }))).tools);
+    const tools = asPlanned(unwrap(await inspectTools(directoryOf({ ...release }))).tools);
     expect(readPlan(serializePlan(withDigest({ ...plan, tools })), 'plan.json').ok).toBe(true);
     const wrong = readPlan(
       serializePlan(withDigest({ ...plan, tools: [...tools].reverse() })),
@@ -207,9 +207,9 @@ describe('the plan and its tools', () => {
   });
 });
 
-test('a tool is bundled byte for byte', () => {
+test('a tool is bundled byte for byte', async () => {
   const root = directoryOf({ ...release });
-  for (const { path, bytes, mode } of toolFiles(unwrap(inspectTools(root)).tools)) {
+  for (const { path, bytes, mode } of toolFiles(unwrap(await inspectTools(root)).tools)) {
     expect(mode).toBe(0o755);
     expect(Buffer.from(bytes)).toEqual(readFileSync(join(root, path.split('/')[2] ?? '')));
   }

@@ -25,7 +25,7 @@ export function logWrites({ postgresDirectory, run }: Nodes, ...instances: reado
     const writes = instances
       .flatMap((instance) => readScriptStatements(readFileSync(getPath(`${instance}.log`), 'utf8')))
       .flatMap((statement) => listWrites(removeQuotedText(statement)));
-    const script = filesOf(lost).find(({ path }) => path.includes(`/${action}-`));
+    const script = filesOf(lost).find(({ path }) => path === `databases/${action}.sh`);
     const commands = (readChangeList(script?.text ?? '') ?? []).map(({ command }) => command);
     expect(selectUndeclaredWrites([...new Set(writes)], commands)).toEqual([]);
     expect(writes).toEqual(expect.arrayContaining([...expected]));

@@ -123,7 +123,7 @@ test('a slot without a subscriber is reported, and dropped if the Control Plane 
   await loseN3();
   expectExit(await removeN3(), 0);
   const result = await verify();
-  expectExit(result, 0, /db1 +ok .*the slot spk_app_n1_sub_n1_n3 has no subscriber/u);
+  expectExit(result, 0, /db1 +AT RISK .*the slot spk_app_n1_sub_n1_n3 has no subscriber/u);
   followAdvice(result.output.replace(/run on n2.*/u, ''));
 
   // The fake API says how Spock would spell the name, which is all that decides whether to look.

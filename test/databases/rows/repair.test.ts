@@ -263,7 +263,7 @@ test('a site can forbid repairs, with an option or in the inventory, and still v
   expectExit(await removeN3('--no-repair'), 75, ...refusal);
   forbidRepairs();
   expectExit(await removeN3(), 75, ...refusal);
-  expect(read('bundle/if-needed/repair-on-host-1.sh')).not.toContain('write_as_owner');
+  expect(read('bundle/databases/repair.sh')).not.toContain('write_as_owner');
   expectExit(await removeN3('--accept-divergence', 'db1'), 0);
   expectExit(
     await verifyWith('--source-of-truth db1=n1'),

@@ -123,8 +123,13 @@ export async function startSurvivors(schema: string) {
   /** As the Control Plane does once it has removed host-3. */
   function forgetN3(): void {
     const drop = hasSpock ? 'SELECT spock.sub_drop(sub_name)' : 'DELETE';
-    for (const node of ['n1', 'n2'] as const)
+    for (const node of ['n1', 'n2'] as const) {
       sql(node, `${drop} FROM spock.subscription WHERE sub_name ~ 'n3'`);
+      sql(
+        node,
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name ~ '_n3$'",
+      );
+    }
     nodes.describe('n1', 'n2');
     cluster.database.spec.nodes.pop();
   }

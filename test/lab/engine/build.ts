@@ -1,19 +1,20 @@
 // Builds the Docker engine for the lab's machines, unless Debian's is used.
 
 import { fileURLToPath } from 'node:url';
+import { $ } from 'zx';
 import { buildPinned } from '../../tools/build.ts';
 
 /** The Docker engine of the lab's machines. */
 export type Engine = {
   readonly name: 'debian' | 'current';
-  /** Directory of dockerd and runc, or null for those of the outer computer. */
+  /** Directory of dockerd, containerd and runc, or null for those of the outer computer. */
   readonly directory: string | null;
   readonly options: readonly string[];
 };
 
 /**
  * Debian's engine as it is installed, or a current one: dockerd and runc built from the go.mod in
- * this folder, with Debian's containerd.
+ * this folder, with the containerd 2 of Debian testing. Like a new installation, it uses the containerd image store.
  */
 export async function dockerEngine(name: Engine['name']): Promise<Engine> {
   if (name === 'debian') return { name, directory: null, options: [] };
@@ -25,11 +26,19 @@ export async function dockerEngine(name: Engine['name']): Promise<Engine> {
       runc: { source: 'github.com/opencontainers/runc', cgo: true },
     },
     sources: ['go.mod', 'go.sum'],
-    go: { minor: 26, patch: 3, toolchain: 'go1.26.8' },
   });
-  // Images: Debian's containerd is too old for the new store. Seccomp: runc is built without it.
-  const images = ['--feature', 'containerd-snapshotter=false'];
+  await addContainerd(directory);
+  const images = ['--feature', 'containerd-snapshotter=true'];
   // Debian's docker-proxy is too old for this engine.
   const ports = ['--userland-proxy=false'];
+  // runc is built without seccomp.
   return { name, directory, options: [...images, ...ports, '--seccomp-profile', 'unconfined'] };
+}
+
+async function addContainerd(directory: string): Promise<void> {
+  const [script, unpacked] = ['../../packages.sh', '../../../.cache/containerd'].map((path) =>
+    fileURLToPath(new URL(path, import.meta.url)),
+  );
+  await $`bash ${script} ${unpacked} forky containerd`;
+  await $`cp --update ${unpacked}/usr/bin/containerd{,-shim-runc-v2} ${directory}`;
 }

@@ -93,7 +93,7 @@ export const databasesSurvive: Scenario = {
       const began = firstApply(outcome.operator);
       const writable = writableAfter(incident, began);
       for (const one of outcome.operator.runs.slice(0, 4)) stage.note(one.output);
-      const phase3 = endOf(outcome.operator, '-rewrite-on-');
+      const phase3 = endOf(outcome.operator, '3-rewrite');
       const late = (writable - phase3) / 1000;
       if (late > 5) throw new Error(`writable only ${late.toFixed(1)} s after the end of phase 3`);
       const ready = api.answers.find((answer) => answer.ready && answer.at > began)?.at ?? null;

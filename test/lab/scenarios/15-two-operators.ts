@@ -111,7 +111,7 @@ async function operatorAt(stage: Stage, { cluster }: Prepared, id: string): Prom
 
 const hostIdOf = (bundle: Bundle): string => scriptOf(bundle, 'prepare').host;
 
-const finished = (ran: ScriptRun): boolean => ran.status === 0 && /^\d+-start-on-/.test(ran.path);
+const finished = (ran: ScriptRun): boolean => ran.status === 0 && ran.path.endsWith('/4-start.sh');
 
 /**
  * Runs phases 1 to 4 until one fails. A script that exits with 75 is tried up to `rounds` times.

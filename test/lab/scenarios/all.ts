@@ -27,6 +27,7 @@ import { faultyMachine } from './33-faulty-machine.ts';
 import { snapshotInterval } from './34-snapshot-interval.ts';
 import { everyStep } from './35-every-step.ts';
 import { slowEtcd } from './36-slow-etcd.ts';
+import { deadNameServer } from './37-dead-name-server.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -62,6 +63,7 @@ const all: readonly Scenario[] = [
   snapshotInterval,
   ...everyStep,
   slowEtcd,
+  deadNameServer,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(

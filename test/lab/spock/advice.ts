@@ -23,7 +23,8 @@ import { heal, killedStatus, until } from '../machines.ts';
 import { returnHosts } from '../stage.ts';
 import { clientEnvironment, type Database, runInInstance } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
-import { serveSavedImages, stopServingImages } from './registry.ts';
+import { choosePrimary } from './partition.ts';
+import { serveSavedImages } from './registry.ts';
 
 export type Habits = {
   /** Promotes a held node on the first host if that is offered, instead of waiting for its primary's host. */
@@ -70,6 +71,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
   return [
     repeatAfterPowerCut(incident),
     actOnVerdict(incident, habits),
+    choosePrimary(incident),
     ...(habits.isImpatient === true ? [promoteEarly(incident)] : []),
     powerClientsOn(incident),
     logIn(travel),
@@ -165,15 +167,14 @@ function typeRemedies({ type }: Incident): Rule {
   };
 }
 
-function serveImages({ cluster, record }: Incident): Rule {
+function serveImages({ cluster, directory, record }: Incident): Rule {
   return async ({ step, output }) => {
     const hosts = /Fix: on (.*), serve the saved images/u.exec(output)?.[1];
     if (hosts === undefined) return;
     await record(`The operator serves the saved images on ${hosts}.`);
     for (const id of hosts.split(', ')) {
       const { machine } = hostOf(cluster, id);
-      await stopServingImages(machine);
-      await serveSavedImages(machine);
+      await serveSavedImages(machine, directory);
     }
     return [step];
   };

@@ -12,7 +12,7 @@ const usage = `usage: npm run bench:status -- [--small N] [--rounds N] DB[,DB]..
   DB[,DB]     verify only these databases. small stands for all the small ones
   --small N   first add databases of two nodes and one table, until there are small1 to smallN
   --rounds N  how often to time each (default 3)
-First run npm run lab:spock -- --keep SHAPE. PLAN_LAB_COMPILER chooses another release.`;
+First run npm run lab:spock -- --keep SHAPE. PLAN_LAB_COMPILER chooses another build.`;
 
 const directory = '/root/status';
 

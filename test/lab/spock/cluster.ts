@@ -26,11 +26,8 @@ export async function createSpockCluster(stage: Stage, hosts = servers(3)): Prom
   if (image === undefined || stage.controlPlane.name === 'stand-in') {
     throw new Error('this scenario needs PLAN_LAB_CONTROL_PLANE and PLAN_LAB_POSTGRES_IMAGE');
   }
-  const address = await startRegistry(stage.network);
-  const { engine } = stage.network;
-  const options = [...engine.options, '--insecure-registry', `${address}/32`];
   const files = {
-    '/etc/resolv.conf': `nameserver ${address}\n`,
+    ...(await startRegistry(stage.network)),
     ...withMemory(2),
     ...(await readOfflineSetUp()),
   };
@@ -38,12 +35,10 @@ export async function createSpockCluster(stage: Stage, hosts = servers(3)): Prom
     PGEDGE_DOCKER_SWARM__IMAGE_REPOSITORY_HOST: registryName,
     PGEDGE_DOCKER_SWARM__MANIFEST_URL: await serveManifest(stage.network, buildManifest()),
   };
-  return createCluster(
-    { ...stage.network, engine: { ...engine, options }, files },
-    stage.controlPlane,
-    hosts,
-    { environment, publish: (cluster) => publishImages(cluster, image) },
-  );
+  return createCluster({ ...stage.network, files }, stage.controlPlane, hosts, {
+    environment,
+    publish: (cluster) => publishImages(cluster, image),
+  });
 }
 
 /** Every host ends up with the Control Plane's image as Swarm pulls it: by its digest, without the tag. */

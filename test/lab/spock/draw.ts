@@ -56,8 +56,8 @@ export function parseDraw(text: string, key: string): Draw {
   if (words.includes('cuts') && (!['destroyed', 'finish'].includes(shape) || followsRecipe))
     throw new Error('cuts goes only with destroyed or finish, and not with recipe');
   const named = followsRecipe ? [recipeSurvivor] : words.filter((word) => hosts.includes(word));
-  const isDestroyed = ['destroyed', ...variations].includes(shape);
-  const usual = isDestroyed ? ['host-2'] : shuffle(hosts, key);
+  const isVariation = ['destroyed', ...variations].includes(shape);
+  const usual = isVariation ? [shape === 'partition' ? 'host-1' : 'host-2'] : shuffle(hosts, key);
   return {
     shape,
     isIdle: words.includes('idle'),

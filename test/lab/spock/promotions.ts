@@ -18,7 +18,7 @@ import { bringBack, loseQuorum, type Situation, takeBackup } from './situations.
 import { type Commit, startWriter } from './writer.ts';
 
 const recover = 'bash recover.sh --yes';
-const restore = `${recover} --fenced host-2,host-3`;
+const restore = `${recover} --fenced host-2,host-3 --no-partition`;
 const bulkRows = 50_000;
 
 /** Two of Patroni's loops: by then, an instance that nothing holds has promoted itself. */
@@ -118,10 +118,7 @@ async function rollbackFollowsPromotion(incident: Incident): Promise<void> {
   );
   await commitBulkRows(incident);
 
-  const output = await type(
-    'host-1',
-    'bash undo/undo-on-host-1.sh --apply --drop-writes-since-restore',
-  );
+  const output = await type('host-1', 'bash rollback.sh --apply --drop-writes-since-restore');
   const start = /Then start its servers: (.*)/u.exec(output)?.[1] ?? assert.fail(output);
   await returnHosts(stage, cluster, twoOfThree);
   await type('host-1', start);
@@ -152,7 +149,7 @@ async function rehearse(incident: Incident): Promise<void> {
   const { stage, cluster } = incident;
   await runTask(cluster, 'db1', 'POST', '/v1/databases/db1/nodes/n1/backups', { type: 'full' });
   await takeBackup(incident);
-  const script = 'bash /root/recovery/host-1/before/rehearse-on-host-1.sh --apply 2>&1';
+  const script = 'bash /root/recovery/before/rehearse.sh --apply 2>&1';
   const { stdout } = await run(hostOf(cluster, 'host-1').machine, ['sh', '-c', script]);
   assert.match(stdout, /db1/u);
   stage.note(stdout);

@@ -122,7 +122,7 @@ export async function playRecovery(
   }
   // After a failure the new machines go on serving their images, which `finish` needs.
   for (const { machine } of cluster.hosts) {
-    if (machine.power.pid !== null) await stopServingImages(machine);
+    if (machine.power.pid !== null) await stopServingImages(machine, directory);
   }
 }
 

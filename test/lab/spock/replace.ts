@@ -33,7 +33,11 @@ export const replacements: readonly Situation[] = [
 
 async function twoHostsAreDestroyed(incident: Incident): Promise<void> {
   await destroy(incident, twoOfThree);
-  await followAdvice(incident, 'host-1', '--fenced host-2,host-3 --replace host-2,host-3');
+  await followAdvice(
+    incident,
+    'host-1',
+    '--fenced host-2,host-3 --no-partition --replace host-2,host-3',
+  );
   await requireArchivedWal(incident);
 }
 

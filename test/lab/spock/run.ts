@@ -26,7 +26,7 @@ import { formatSummary, hasPassed, type Played } from './summary.ts';
 
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:WORD...][:HOST]...]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
-              reconsidered or together. finish continues a kept cluster's last recovery
+              reconsidered, partition or together. finish continues a kept cluster's last recovery
   WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns, slow, next, cuts or deploy
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
               client-returns, regions-return and regions-destroyed
@@ -125,10 +125,10 @@ async function buildCluster(state: State, keep: boolean, hasRegions: boolean): P
   await Promise.all(listDatabases(cluster).map((database) => createDatabase(cluster, database)));
   await deliverBundle(cluster, directory);
   const { machine } = hostOf(cluster, 'host-1');
-  const rehearsal = ['bash', `${directory}/host-1/before/rehearse-on-host-1.sh`, '--apply'];
+  const rehearsal = ['bash', `${directory}/before/rehearse.sh`, '--apply'];
   const { stdout, stderr } = await run(machine, rehearsal, { timeout: 600 });
   stage.note(`the rehearsal:\n${stdout}${stderr}`);
-  await saveImages(machine);
+  await saveImages(machine, directory);
   if (hasRegions) await separateRegions(cluster);
   return { cluster, recoveryHosts: [] };
 }

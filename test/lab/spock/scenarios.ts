@@ -57,7 +57,7 @@ export async function playSituation(
   const bundle = await compileHealthyBundle(cluster, { stackFile });
   for (const host of cluster.hosts) await carry(bundle, host);
   const load = schema === 'plain' ? plainLoad : ordinaryLoad;
-  const site = { stage, cluster, bundle, databases, load, directory: '/root/recovery/host-1' };
+  const site = { stage, cluster, bundle, databases, load, directory: '/root/recovery' };
   const incident = await startIncident(site, situation.name);
   await situation.run(incident).finally(incident.pauseWrites);
   const { commands } = incident;

@@ -24,6 +24,7 @@ import { cancelCopy, crashCopy } from './faults.ts';
 import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
 import { addLargeTable, ordinaryLoad } from './ordinary.ts';
+import { partitionThenCutPower } from './partition.ts';
 import { hasRegions, regionalDatabases, survivingRegion } from './regions.ts';
 import { serveSavedImages } from './registry.ts';
 import { takeBackup } from './situations.ts';
@@ -73,6 +74,7 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   young: { strike: loseWithYoungReplica, promotesReplica: true },
   site: { strike: destroySite },
   second: { strike: cutPower },
+  partition: { strike: cutPowerAfterPartition },
   diverged: { strike: destroyAheadOfSubscriber },
   migrated: { strike: destroyAfterMigration },
   interrupted: { strike: destroyOthers, isInterrupted: true },
@@ -89,8 +91,9 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
 /** `--all` and `--random` take these. */
 export const basicShapes = ['return', 'destroyed', 'lagging', 'young', 'site', 'second'] as const;
 
-/** Of `destroyed`. */
+/** Only those who name them get these. */
 export const variations = [
+  'partition',
   'diverged',
   'migrated',
   'interrupted',
@@ -128,19 +131,32 @@ async function cutPower({ stage, cluster }: Incident, survivor: string): Promise
   const lost = othersOf(cluster, survivor);
   await lose(stage, cluster, lost);
   await sleep(secondsToLogIn * 1000);
-  return { options: `--fenced ${lost.join()}`, destroyed: [] };
+  return { options: `--fenced ${lost.join()} --no-partition`, destroyed: [] };
+}
+
+async function cutPowerAfterPartition(incident: Incident, survivor: string): Promise<Loss> {
+  const majority = othersOf(incident.cluster, survivor);
+  await partitionThenCutPower(incident, survivor, majority);
+  await sleep(secondsToLogIn * 1000);
+  return { options: `--fenced ${majority.join()}`, destroyed: [] };
 }
 
 async function destroyOthers(incident: Incident, survivor: string): Promise<Loss> {
   const destroyed = othersOf(incident.cluster, survivor);
   await destroy(incident, destroyed);
-  return { options: `--fenced ${destroyed.join()} --replace ${destroyed.join()}`, destroyed };
+  return {
+    options: `--fenced ${destroyed.join()} --no-partition --replace ${destroyed.join()}`,
+    destroyed,
+  };
 }
 
 async function cutPowerOfRegions({ stage, cluster }: Incident, survivor: string): Promise<Loss> {
   await lose(stage, cluster, listDistantHosts(cluster));
   await sleep(secondsToLogIn * 1000);
-  return { options: `--fenced ${othersOf(cluster, survivor).join()}`, destroyed: [] };
+  return {
+    options: `--fenced ${othersOf(cluster, survivor).join()} --no-partition`,
+    destroyed: [],
+  };
 }
 
 /** The client has a primary whose replica survives. */
@@ -157,7 +173,7 @@ async function destroyRegions(incident: Incident, survivor: string): Promise<Los
   const destroyed = listDistantHosts(cluster);
   await destroy(incident, destroyed);
   return {
-    options: `--fenced ${othersOf(cluster, survivor).join()} --replace ${destroyed.join()}`,
+    options: `--fenced ${othersOf(cluster, survivor).join()} --no-partition --replace ${destroyed.join()}`,
     destroyed,
   };
 }
@@ -299,14 +315,14 @@ async function destroySite(incident: Incident, recoveryHost: string): Promise<Lo
  * refused connection costs no time, and a destroyed host's silence does.
  */
 async function destroy(
-  { stage, cluster, bundle }: Incident,
+  { stage, cluster, bundle, directory }: Incident,
   hosts: readonly string[],
 ): Promise<void> {
   await lose(stage, cluster, hosts);
   const loggedIn = sleep(hosts.length < cluster.hosts.length ? secondsToLogIn * 1000 : 0);
   for (const host of hosts) {
     await replaceHost(stage, cluster, host, bundle);
-    await serveSavedImages(hostOf(cluster, host).machine);
+    await serveSavedImages(hostOf(cluster, host).machine, directory);
     await partition(hostOf(cluster, host).machine);
   }
   await loggedIn;

@@ -22,7 +22,7 @@ export type Situation = {
 };
 
 const recover = 'bash recover.sh --yes';
-const restore = `${recover} --fenced host-2,host-3`;
+const restore = `${recover} --fenced host-2,host-3 --no-partition`;
 
 /** The primary of n1 is on a host that will be lost, and its replica on the survivor. */
 const provider = { name: 'n1', port: 5432, host_ids: ['host-2', 'host-1'] };
@@ -198,7 +198,7 @@ export async function takeBackup(
   hostId = 'host-1',
 ): Promise<string> {
   const { machine, dataDirectory } = hostOf(cluster, hostId);
-  const script = `/root/recovery/${hostId}/before/snapshot-on-${hostId}.sh`;
+  const script = '/root/recovery/before/backup.sh';
   const { stdout, stderr, seconds } = await run(machine, ['bash', script, '--apply']);
   await record(`${hostId} has taken a backup (${seconds.toFixed(0)} s)`, `${stdout}${stderr}\n`);
   const status = `${dataDirectory}/plan-recovery/backup`;

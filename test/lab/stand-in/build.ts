@@ -2,9 +2,9 @@
 
 import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
-import { buildGoEnvironment, findGo } from '../../tools/build.ts';
+import { buildGoEnvironment } from '../../tools/build.ts';
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 const cache = fileURLToPath(new URL('../../../.cache/lab/', import.meta.url));
@@ -15,12 +15,10 @@ export async function buildStandIn(): Promise<string> {
   const binary = join(cache, 'plan-lab-control-plane');
   const fresh = `${binary}.${process.pid}`;
   const shell = $({ cwd: here, quiet: true, env: buildGoEnvironment({ cgo: false }) });
-  await shell`${await findGo()} build -o ${fresh} .`;
+  await shell`go build -o ${fresh} .`;
   // A rename, so that a binary in use is never half written.
   await rename(fresh, binary);
   return binary;
 }
 
-if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.argv[1]).href) {
-  console.log(await buildStandIn());
-}
+if (import.meta.main) console.log(await buildStandIn());

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -296,18 +297,13 @@ func (s *settings) hook(name, value string) bool {
 	values := list(os.Getenv(name))
 	raw, err := os.ReadFile(filepath.Join(s.dataDir, "plan-lab.env"))
 	if err == nil {
-		for _, line := range strings.Split(string(raw), "\n") {
+		for line := range strings.SplitSeq(string(raw), "\n") {
 			if key, rest, found := strings.Cut(strings.TrimSpace(line), "="); found && key == name {
 				values = append(values, list(rest)...)
 			}
 		}
 	}
-	for _, one := range values {
-		if one == value {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(values, value)
 }
 
 func environment(name, missing string) string {
@@ -319,7 +315,7 @@ func environment(name, missing string) string {
 
 func list(value string) []string {
 	var parts []string
-	for _, part := range strings.Split(value, ",") {
+	for part := range strings.SplitSeq(value, ",") {
 		if part = strings.TrimSpace(part); part != "" {
 			parts = append(parts, part)
 		}

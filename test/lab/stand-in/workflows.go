@@ -243,13 +243,11 @@ func (a *app) runRemoveHost(ctx context.Context, flow workflow) error {
 	var group sync.WaitGroup
 	for i, update := range flow.Updates {
 		update.ID = fmt.Sprintf("%s-%d", flow.ID, i)
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			if err := a.runChange(ctx, update); err != nil {
 				failures[i] = fmt.Errorf("database %s: %w", update.Database, err)
 			}
-		}()
+		})
 	}
 	group.Wait()
 	err := errors.Join(failures...)

@@ -39,7 +39,7 @@ export type Incident = {
   readonly note: (text: string) => void;
 };
 
-export const bundleOnHost = '/root/recovery/host-1';
+export const bundleOnHost = '/root/recovery';
 
 const bundleOf = (cluster: SystemdCluster) => join(cluster.network.state.directory, 'bundle');
 
@@ -61,7 +61,7 @@ export async function compileBundle(cluster: SystemdCluster): Promise<void> {
   const options = ['--no-lint', '--out', bundleOf(cluster)];
   const other = process.env.PLAN_LAB_COMPILER;
   const cli =
-    other === undefined ? ['test/tools/tsx', 'compiler/cli.ts'] : [process.execPath, other];
+    other === undefined ? ['test/tools/node', 'compiler/cli.ts'] : [process.execPath, other];
   await $({ cwd, quiet: true })`${cli} compile ${file} ${options}`;
   for (const host of cluster.hosts) await copyBundle(cluster, host);
 }
@@ -138,7 +138,7 @@ export async function cutPowerDuring(
 
 export async function installTimers(incident: Incident): Promise<void> {
   for (const host of incident.servers) {
-    await runScript(incident, host, `before/install-timer-on-${host.id}.sh --apply`);
+    await runScript(incident, host, 'before/install-timer.sh --apply');
   }
   await settleCluster(incident.cluster);
 }

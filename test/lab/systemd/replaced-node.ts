@@ -25,7 +25,7 @@ export async function replaceHostWithNode(incident: Incident): Promise<void> {
   );
   await runSql(survivor, schema);
   await until('the table', 60, () => runSql(replaced, insert));
-  await runScript(incident, survivor, 'before/snapshot-on-host-1.sh --apply');
+  await runScript(incident, survivor, 'before/backup.sh --apply');
   await powerCut(replaced.machine);
   await runScript(incident, survivor, 'recover.sh --yes --replace host-3');
   await replaceHost(cluster, replaced);

@@ -46,8 +46,12 @@ async function runScenario(scenario: Scenario, state: State, binary: string): Pr
   const engine = await dockerEngine('debian');
   const network = await createNetwork(state, await buildTools(), engine, false);
   const cluster = await createSystemdCluster(network, binary, scenario);
-  const server = (number: number) => hostOf(cluster, `host-${number}`);
-  const servers = [server(1), server(2), server(3)] as const;
+  const [first, second, third] = scenario.order ?? ['host-1', 'host-2', 'host-3'];
+  const servers = [
+    hostOf(cluster, first),
+    hostOf(cluster, second),
+    hostOf(cluster, third),
+  ] as const;
   const keys = await writeKnown(servers[0], 'before', 100);
   note(
     `the cluster is up (${scenario.distribution}, ${scenario.ipv6 ? 'IPv6' : 'IPv4'}, ${network.cutKind})`,

@@ -1,4 +1,4 @@
-// The scenarios of the systemd lab. In each, host-1 is the recovery host.
+// The scenarios of the systemd lab.
 
 import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
@@ -27,11 +27,14 @@ import {
   takeStep,
   verifyRecovery,
 } from './operator.ts';
+import { recoverAfterPartition } from './partition.ts';
 import { replaceHostWithNode } from './replaced-node.ts';
 import { addServerAndUpgrade } from './second-day.ts';
 
 export type Scenario = ClusterOptions & {
   readonly name: string;
+  /** The recovery host, then the two servers that get lost. By default, host-1 recovers. */
+  readonly order?: readonly [string, string, string];
   readonly run: (incident: Incident) => Promise<void>;
 };
 
@@ -57,7 +60,12 @@ export const scenarios: readonly Scenario[] = [
   { name: 'new-user', distribution: 'debian', run: setUpAsNewUser },
   { name: 'second-day', distribution: 'debian', run: addServerAndUpgrade },
   { name: 'undo', distribution: 'debian', run: rollBack },
-  { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
+  {
+    name: 'database',
+    distribution: 'rhel',
+    order: ['host-2', 'host-1', 'host-3'],
+    run: recoverWithDatabase,
+  },
   {
     name: 'node-replaced',
     distribution: 'debian',
@@ -66,11 +74,12 @@ export const scenarios: readonly Scenario[] = [
   },
   { name: 'site-moved', distribution: 'debian', run: moveSiteWithDatabase },
   { name: 'moved-one-lost', distribution: 'debian', run: moveSiteAndLoseHost },
+  { name: 'partition', distribution: 'debian', run: recoverAfterPartition },
   { name: 'stale-backup', distribution: 'debian', run: restoreBackupFromBeforeFailover },
 ];
 
 const fenced = '--fenced host-2,host-3';
-const recover = `recover.sh --yes ${fenced}`;
+const recover = `recover.sh --yes ${fenced} --no-partition`;
 
 const bootAll = (hosts: readonly Host[]) =>
   Promise.all(hosts.map((host) => bootMachine(host.machine)));
@@ -133,7 +142,7 @@ async function returnTogetherWithGuard(incident: Incident): Promise<void> {
   assert.deepEqual(await Promise.all(servers.map(countRefusals)), [0, 0, 0]);
   note('the guard allowed a cold start, and a start next to a running cluster');
 
-  await runScript(incident, survivor, 'before/install-timer-on-host-1.sh --apply --remove');
+  await runScript(incident, survivor, 'before/install-timer.sh --apply --remove');
   const { stdout } = await run(survivor.machine, ['systemctl', 'show', unit]);
   assert.doesNotMatch(stdout, /plan-start-guard/u);
 }
@@ -165,7 +174,10 @@ async function returnTogetherWithoutGuard(incident: Incident): Promise<void> {
   await bootAll(lost);
   await until('the old quorum', 60, async () => (await acceptsWrite(lost[0])) || null);
 
-  assert.match(await runScript(incident, survivor, '*-verify-*.sh --apply', 78), /split brain/u);
+  assert.match(
+    await runScript(incident, survivor, `${survivor.id}/8-verify.sh --apply`, 78),
+    /split brain/u,
+  );
   assert.match(await runScript(incident, lost[0], 'recover.sh --yes'), /split brain/u);
   assert.equal(await acceptsWrite(lost[1]), false);
   incident.note(
@@ -200,8 +212,8 @@ async function replaceOneHost(incident: Incident): Promise<void> {
 async function restoreFromBackup(incident: Incident): Promise<void> {
   const { cluster, servers, note } = incident;
   const [first, ...others] = servers;
-  await runScript(incident, first, 'before/install-timer-on-host-1.sh --apply');
-  await runScript(incident, first, 'before/rehearse-on-host-1.sh --apply');
+  await runScript(incident, first, 'before/install-timer.sh --apply');
+  await runScript(incident, first, 'before/rehearse.sh --apply');
   await runTriage(incident, first, 0);
   const report = await runScript(incident, first, 'before/watch.sh', 1);
   assert.match(report, /^WARNING: no off-host copy found[^;]*; 3 of 3 voters healthy/u);
@@ -263,7 +275,7 @@ async function rollBack(incident: Incident): Promise<void> {
   await installTimers(incident);
   await loseQuorum(incident);
   await runScript(incident, survivor, recover);
-  const undo = 'undo/undo-on-host-1.sh --apply --drop-writes-since-restore';
+  const undo = 'rollback.sh --apply --drop-writes-since-restore';
   const [startCommand] = /rm -f .*/u.exec(await runScript(incident, survivor, undo)) ?? [];
   assert(startCommand !== undefined, 'the rollback prints how to start the old member');
   assert.notEqual((await attempt(survivor.machine, ['systemctl', 'start', unit])).status, 0);
@@ -279,8 +291,8 @@ async function recoverWithDatabase(incident: Incident): Promise<void> {
   const countRows = (host: Host) => runSql(host, 'select count(*) from orders');
   // Node n1 has a replica, so Patroni demotes its primary when etcd loses quorum.
   await createDatabase(incident, [
-    { name: 'n1', host_ids: ['host-1', 'host-2'] },
-    { name: 'n2', host_ids: ['host-3'] },
+    { name: 'n1', host_ids: [survivor.id, lost[0].id] },
+    { name: 'n2', host_ids: [lost[1].id] },
   ]);
   await runSql(survivor, 'create table orders (id uuid primary key)');
   assert.notEqual(await insert(), null);
@@ -292,7 +304,11 @@ async function recoverWithDatabase(incident: Incident): Promise<void> {
   const start = Date.now();
   const [writable] = await Promise.all([
     until('a writable primary', 300, async () => ((await insert()) ? secondsSince(start) : null)),
-    runScript(incident, survivor, recover),
+    runScript(
+      incident,
+      survivor,
+      `recover.sh --yes --fenced ${lost.map(({ id }) => id)} --no-partition`,
+    ),
   ]);
   incident.note(`Postgres was read-only, and writable again after ${writable} s`);
   await bringBack(incident, lost);
@@ -314,7 +330,7 @@ async function restoreBackupFromBeforeFailover(incident: Incident): Promise<void
   await createDatabase(incident, [{ name: 'n1', host_ids: [stale.id, newest.id] }]);
   await runSql(stale, 'create table orders (id int primary key)');
   await until('the table on the replica', 60, () => countRows(newest));
-  const output = await runScript(incident, survivor, 'before/snapshot-on-host-1.sh --apply');
+  const output = await runScript(incident, survivor, 'before/backup.sh --apply');
   const backup = /Saved: (\S+)/u.exec(output)?.[1] ?? assert.fail(output);
   await powerCut(stale.machine);
   await until('a commit after the failover', 120, () =>
@@ -340,7 +356,7 @@ async function restoreBackupFromBeforeFailover(incident: Incident): Promise<void
   // Postgres only accepts the scripts' queries from the database's own hosts, and host-1 is none of them.
   const report = await runScript(incident, survivor, 'recover.sh --yes --skip-verification shop');
   assert.match(report, /shop +NOT VERIFIED/u);
-  const script = `if-needed/verify-databases-on-${newest.id}.sh --apply --database shop`;
+  const script = `databases/verify-databases.sh --apply --database shop`;
   assert.match(await runScript(incident, newest, script), /shop +ok/u);
   note(['both instances have all 50000 rows', ...findTable(report)].join('\n'));
   await assertRecovered(incident);

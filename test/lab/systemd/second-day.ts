@@ -1,4 +1,4 @@
-// A sudo user sets a cluster up with an earlier release, adds a server, upgrades plan, and updates the hosts.
+// A sudo user sets a cluster up with the last release, adds a server, upgrades plan, and updates the hosts.
 
 import assert from 'node:assert/strict';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
@@ -12,7 +12,7 @@ import { createSpareServer } from './cluster.ts';
 import type { Incident } from './operator.ts';
 import { checkout, createWorkstation, type Workstation } from './workstation.ts';
 
-const release = 'cb1fd744';
+const release = 'e8252dce';
 const compile = 'plan compile inventory.json --no-lint';
 
 export async function addServerAndUpgrade(incident: Incident): Promise<void> {
@@ -32,7 +32,7 @@ export async function addServerAndUpgrade(incident: Incident): Promise<void> {
     await run(machine, ['bash', '-c', 'ln -sf /opt/etcd/etcd* /usr/local/bin/']);
   }
 
-  await narrate(`Set up with ${release}. It prints root logins, so admin adds sudo by hand`);
+  await narrate(`Set up with ${release}`);
   const earlier = join(home, release);
   await $({ quiet: true })`git clone --shared --no-checkout ${checkout} ${earlier}`;
   await $({ cwd: earlier, quiet: true })`git checkout --detach ${release}`;
@@ -43,9 +43,7 @@ export async function addServerAndUpgrade(incident: Incident): Promise<void> {
   const defaultPorts = Array<string>(8).fill('');
   await type(`${init} --cluster acme`, { answers: [...defaultPorts, target, '', recipient] });
   await type(compile);
-  const rootLogins = (await type('plan pack acme')).match(/ssh root@.*/gu) ?? [];
-  await type(`ssh root@${first.machine.address} true`, { status: 255 });
-  await setUp(workstation, rootLogins.map(addSudo), servers);
+  await packAndSetUp(workstation, servers);
 
   await narrate(`${spare.id} joins the cluster as a server`);
   await joinHost(cluster, first, spare);
@@ -61,15 +59,14 @@ export async function addServerAndUpgrade(incident: Incident): Promise<void> {
   await addToInventory(join(home, 'inventory.json'), spare);
   await type(`${init} --check inventory.json`);
   await type(compile);
-  const logins = (await type('plan pack acme')).match(/ssh .*set-up\.sh.*/gu) ?? [];
-  await setUp(workstation, logins, hosts);
+  await packAndSetUp(workstation, hosts);
 
   await narrate("The timer's own rehearsal runs the new scripts, and passes");
   for (const host of hosts) {
-    for (const name of [`snapshot-on-${host.id}.sh`, `rehearse-on-${host.id}.sh`, 'watch.sh']) {
+    for (const name of ['backup.sh', 'rehearse.sh', 'watch.sh']) {
       assert.equal(
         await readFile(join(rootOf(host.machine), installed(host, name)), 'utf8'),
-        await readFile(join(home, 'acme', host.id, 'before', name), 'utf8'),
+        await readFile(join(home, 'acme/before', name), 'utf8'),
       );
     }
   }
@@ -79,9 +76,8 @@ export async function addServerAndUpgrade(incident: Incident): Promise<void> {
 
 const installed = ({ id }: Host, name: string) => `/usr/local/lib/plan-acme-${id}/before/${name}`;
 
-const addSudo = (command: string) => command.replace('root@', '').replace('bash ', 'sudo bash ');
-
-async function setUp({ type }: Workstation, commands: readonly string[], hosts: readonly Host[]) {
+async function packAndSetUp({ type }: Workstation, hosts: readonly Host[]): Promise<void> {
+  const commands = (await type('plan pack acme')).match(/ssh .*set-up\.sh.*/gu) ?? [];
   assert.equal(commands.length, hosts.length);
   for (const command of commands) {
     assert.match(await type(command), /could be recovered today.*Monitoring reports OK: /su);

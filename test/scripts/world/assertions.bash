@@ -42,8 +42,8 @@ data_tree() {
 
 # Reduces a fingerprint to what must be the same however often a script was interrupted.
 lasting() {
-  grep -vE -e 'plan-recovery/(log|seal|[^/]*/old-logins)(\||$)|/attempt-|plan-recovery/snapshots|/specs/' \
-    -e '-join-[^/]*\.done(\||$)' -e '  state/(members/|job|names|(task|boot)-number)' \
+  grep -vE -e 'plan-recovery/(log|[^/]*/(restore-plan\.json|prepare\.[^/]*\.done))(\||$)|/attempt-|plan-recovery/snapshots|/specs/' \
+    -e '(/|-)join\.[^/]*\.done(\||$)' -e '  state/(members/|job|names|(task|boot)-number)' \
     -e '  state/(host/[^/]*/(seen|container|api|joined|forced-mode|cluster|swarm-next)|service/[^/]*/task)'
 }
 

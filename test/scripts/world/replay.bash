@@ -10,16 +10,26 @@ bundle_of() {
   printf '%s\n' "${folder}"
 }
 
+# Prints the steps of the plan as a JSON array, each with its script as the tests name it. Like the world, it takes the first
+# server for the recovery host unless the plan names one.
+list_steps() {
+  jq '(.recovery.host // .cluster.hosts[0].id) as $recovery | .scripts as $scripts
+    | [.steps[] | select(.target != $recovery) | .role as $role | .target //= $recovery
+      | .host = (if $role | IN("reattach", "join", "client-swarm", "client-restart", "client-clear") then .target else $recovery end)
+      | .host as $host | first($scripts[] | select(.role == $role and (.host // $host) == $host)) as $script
+      | .script = $script.path + (if .target == .host then "" else ":\(.target)" end) + (if $script.host then "" else "@\(.host)" end)]' \
+    "${plan}"
+}
+
 # list_scripts_before BUNDLE/SCRIPT prints the scripts that run before it. An if-needed script replaces its host's reattachment.
 list_scripts_before() {
-  jq -r --arg path "${1#"${bundle}/"}" '
-    [.scripts[] | select(.order != null)] as $turns
-    | ($turns[] | select(.path == $path)) as $turn
-    | $turns[] | select(.order < $turn.order)
-    | select(.when == "always" or (.subject == $turn.subject and $turn.when == "if-needed"))
-    | select($turn.when == "always" or .subject != $turn.subject
-        or (.role | IN("reattach", "client") | not))
-    | .path' "${plan}"
+  list_steps | jq -r --arg script "${1#"${bundle}/"}" '
+    map(select(.when == "always" or (.role | IN("re-add", "client-swarm") | not)))
+    | (map(.script) | index($script) // empty) as $place | .[$place] as $turn
+    | .[:$place][]
+    | select(.when == "always" or (.target == $turn.target and $turn.when == "if-needed"))
+    | select($turn.when == "always" or .target != $turn.target or .role != "reattach")
+    | .script'
 }
 
 # play SCRIPT... builds the world that results from applying these scripts in order.
@@ -48,18 +58,18 @@ ${output}"
 
 # Switches on the machines that a script needs, switches off one that it removes, and sets OPTIONS_FOR.
 prepare_machine() {
-  local role host subject
-  read -r role host subject < <(jq -r --arg path "$1" '.scripts[] | select(.path == $path)
-    | "\(.role) \(.host) \(.subject)"' "${plan}")
-  switch_on "${host}"
-  case "${role}" in
-    remove) in_world switched_off "${subject}" ;;
-    clients)
+  local host HOST SCRIPT SCRIPT_OPTIONS
+  find_script "${bundle}/$1"
+  switch_on "${HOST}"
+  case "$1" in
+    */5-remove.sh:*) in_world switched_off "${SCRIPT_OPTIONS[1]}" ;;
+    *:*) switch_on "${SCRIPT_OPTIONS[1]}" ;;
+    */7-start-clients.sh)
       for host in $(jq -r '.cluster.hosts[] | select(.mode == "client" and .state != "gone").id' "${plan}"); do
         switch_on "${host}"
       done
       ;;
-    *) switch_on "${subject}" ;;
+    *) ;;
   esac
   options_for "${bundle}/$1"
 }

@@ -8,5 +8,5 @@ create_test_suite() {
   source "${repository}/compiler/drill/world/suite.bash"
   create_suite
   bash "${repository}/test/scripts/quick-jq.sh" "${WORLD_SUITE}/jq" "${WORLD_SUITE}/tools/jq"
-  if [[ -e "${static_bash}" ]]; then cp -- "${static_bash}" "${WORLD_SUITE}/tools/bash"; fi
+  if [[ -e "${static_bash}" && -z "${USERLAND:-}" ]]; then cp -- "${static_bash}" "${WORLD_SUITE}/tools/bash"; fi
 }

@@ -1,8 +1,9 @@
 // Judges a run with a fault by comparing it with the same run without one.
 
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isFile, listEntries } from '../../../compiler/bundle/tree.ts';
 import { Finding } from '../../../compiler/drill/invariants.ts';
 import type { Result } from '../../../compiler/drill/world.ts';
 
@@ -24,9 +25,9 @@ const omitNumbers = (text: string) =>
 const stateWithValue =
   /^state\/(keys|members\/\w|record|primary|stopped|users|swarm-id|service\/.*\/(replicas|env|labels|mounts|constraints)$|node\/.*\/mark$|host\/.*\/(cp|unit|swarm)$)|\/commits$/u;
 
-/** What a second attempt may leave besides its result. With `old-logins`, it only takes a precaution more. */
+/** What a second attempt may leave besides its result. Its plan differs, because it starts from what the first has done. */
 const leftovers =
-  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/old-logins$|\/restarted\.|\/new\/member\//u;
+  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/restore-plan\.json$|\/restarted\.|\/new\/member\//u;
 
 /** The Control Plane treats this file as missing. A second attempt to join sets the first attempt's copy aside. */
 const isPlaceholder = (file: string) =>
@@ -48,11 +49,11 @@ function readContents(file: string): readonly string[] {
     .filter(Boolean);
 }
 
+/** Follows no link, because each disk has one to /run, which here is the test machine's own. */
 function listState(world: string): readonly string[] {
   return ['state', 'disk']
-    .flatMap((folder) => readdirSync(join(world, folder), { recursive: true, withFileTypes: true }))
-    .filter((entry) => entry.isFile())
-    .map((entry) => relative(world, join(entry.parentPath, entry.name)))
+    .flatMap((folder) => listEntries(world, folder))
+    .filter((path) => isFile(join(world, path)))
     .flatMap((path) => {
       if (stateWithValue.test(path)) {
         const lines = readFileSync(join(world, path), 'utf8').trim().split('\n');
@@ -106,7 +107,7 @@ export function isSameResult(usual: Outcome, struck: Outcome): boolean {
 }
 
 const admission =
-  /[Cc]ould not|command failed|failed(:|$| to start)|did not (succeed|respond|join)|no response to|returned no|does not answer|Not answering yet|timed out|not known until|without reporting an error/mu;
+  /[Cc]ould not|has changed since the check|command failed|failed(:|$| to start)|did not (succeed|respond|join)|no response to|returned no|does not answer|Not answering yet|timed out|not known until|without reporting an error/mu;
 
 /** An error that names no cause, but only what is left undone. */
 const leftUndone = /^ERROR: these nodes still have no primary/u;

@@ -1,6 +1,14 @@
 // Plays a recovery once, and runs any of its scripts again from a copy of the world in which it started.
 
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
 import {
   checkSecrets,
@@ -32,6 +40,8 @@ export interface Start {
   /** The sites that it reached while the recovery was played, if it ran then. */
   readonly sites?: readonly string[];
   readonly change?: string;
+  /** A command that runs first, and in which no fault strikes. */
+  readonly preparation?: (words: readonly string[]) => string;
   readonly expected?: RegExp;
   /** Whether its right answer is a refusal, a hold or a bad verdict. */
   readonly isBadNews?: boolean;
@@ -60,7 +70,8 @@ export async function playRecovery({
 }: World): Promise<readonly Start[]> {
   runBesideWorld('rm -rf -- "$1"; mkdir -p "$1/starts"; echo 100 >"$1/playing"', [directory]);
   cpSync(new URL('strike.bash', import.meta.url), join(directory, 'strike.bash'));
-  const isUsed = (path: string) => /^(host-1\/(?!before\/watch)|recover\.sh)/u.test(path);
+  const isUsed = (path: string) =>
+    /^(host-\d+\/|databases\/|rare\/|before\/(?!watch)|rollback|recover|check)/u.test(path);
   editScripts((script, path) => (isUsed(path) ? instrument(script, directory) : script));
   const transcript: string[] = [];
   await simulate(scenario, (text) => transcript.push(text)).catch((cause: unknown) => {
@@ -81,9 +92,10 @@ export async function playRecovery({
     };
   });
   const isGuided = ({ words }: Start) => words[0]?.endsWith('/recover.sh') === true;
-  const isStep = ({ title }: Start) => /promote-on|repair-on/u.test(title);
+  const isStep = ({ title }: Start) => / (promote|repair)\.sh /u.test(title);
   const scripts = played
-    .filter((start) => !isGuided(start))
+    .filter((start) => !isGuided(start) && !isPartOfPhase(start))
+    .map((start) => ({ ...start, sites: listSitesWithParts(start, played) }))
     .sort((a, b) => Number(isStep(b)) - Number(isStep(a)) || countSites(a) - countSites(b));
   const guided = played.filter(isGuided);
   const varied = variations.map(({ name: variation, script, editWords, ...rest }): Start => {
@@ -92,8 +104,17 @@ export async function playRecovery({
     const words = editWords?.(start.words) ?? start.words;
     return { ...omitSites(start), title: `${start.title}, ${variation}`, words, ...rest };
   });
-  const first = guided.filter(({ words }) => words[0]?.endsWith('host-1/recover.sh')).slice(0, 2);
+  const first = guided.filter(({ host }) => host === 'host-1').slice(0, 2);
   return [...scripts, ...varied, ...first.flatMap(listLooks), ...guided.reverse()];
+}
+
+/** These are struck while their phase runs. */
+const isPartOfPhase = ({ words: [script = ''] }: Start) => /\/(check\.sh$|rare\/)/u.test(script);
+
+function listSitesWithParts(start: Start, played: readonly Start[]): readonly string[] {
+  const following = played.slice(played.indexOf(start) + 1);
+  const end = following.findIndex((each) => !isPartOfPhase(each));
+  return [start, ...following.slice(0, end)].flatMap(({ sites = [] }) => sites);
 }
 
 const countSites = ({ sites = [] }: Start) => sites.length;
@@ -103,7 +124,8 @@ export const getPromotion = (start: Start): Start => ({
   ...start,
   host: 'host-1',
   words: [
-    join(bundlesDirectory, 'host-1/if-needed/promote-on-host-1.sh'),
+    join(bundlesDirectory, 'any/databases/promote.sh'),
+    ...['--host', 'host-1', '--recovery-host', 'host-1'],
     '--apply',
     '--finish-only',
   ],
@@ -134,7 +156,8 @@ export function restoreWorld({ copy, change }: Start, fault?: Fault): void {
 
 /** Runs the command, and then lets the world react for as long as an operator takes to read its output. */
 export async function runStart({ scenario }: World, start: Start): Promise<Result> {
-  const { host, words, isAttended, isStep } = start;
+  const { host, words, isAttended, isStep, preparation } = start;
+  if (preparation !== undefined) withoutFault(() => runOnHost(host, preparation(words)));
   const command = `${isStep ? 'env PLAN_LOCK_FD=none ' : ''}bash ${words.join(' ')}`;
   const notes = { incident: scenario, backup: offsiteBackup, recoveryHost: scenario.firstHost };
   const answers = { ...createAnswers(notes, host), confirmation: () => 'no' };
@@ -143,6 +166,14 @@ export async function runStart({ scenario }: World, start: Start): Promise<Resul
     : runOnHost(host, command);
   changeWorld('tick 40');
   return result;
+}
+
+function withoutFault(run: () => void): void {
+  const [armed, paused] = [join(directory, 'armed'), join(directory, 'paused')];
+  const isArmed = existsSync(armed);
+  if (isArmed) renameSync(armed, paused);
+  run();
+  if (isArmed) renameSync(paused, armed);
 }
 
 export function checkInvariants(result: Result): void {

@@ -14,6 +14,8 @@ interface Variation {
   readonly change: string;
   /** What it must print without a fault, or else the variation would prove nothing. */
   readonly expected: RegExp;
+  /** A command that runs first, and in which no fault strikes. */
+  readonly preparation?: (words: readonly string[]) => string;
   readonly editWords?: (words: readonly string[]) => readonly string[];
   /** Whether the right answer is a refusal, a hold or a bad verdict, which a failed read could turn into good news. */
   readonly isBadNews: boolean;
@@ -54,7 +56,7 @@ function createScenario(fate: Fate, traits: Partial<Scenario>, hasClient = false
 
 const quorumIsBack: Variation = {
   name: 'quorum is back',
-  script: /01-prepare/u,
+  script: /1-prepare/u,
   change: 'switched_on host-2; switched_on host-3; tick 60',
   expected: /has a leader|can elect a leader/u,
   isBadNews: true,
@@ -62,7 +64,7 @@ const quorumIsBack: Variation = {
 
 const slotsAreLost: Variation = {
   name: 'slots are lost',
-  script: /verify-on/u,
+  script: /8-verify/u,
   change: 'put host/host-3/no-slots yes',
   expected: /^app +BROKEN/mu,
   isBadNews: true,
@@ -70,7 +72,7 @@ const slotsAreLost: Variation = {
 
 const hostIsRunning: Variation = {
   name: 'the host to remove is running',
-  script: /remove-host-2/u,
+  script: /5-remove.*--target host-2/u,
   change: 'put host/host-2/power on; put host/host-2/mute yes; put host/host-2/cp serving',
   expected: /host-2 is (still listening|running)/u,
   isBadNews: true,
@@ -83,7 +85,7 @@ writeFileSync(keyFile, key);
 
 const archiveIsEncoded: Variation = {
   name: 'the archive is compressed and encrypted',
-  script: /01-prepare(?=.*--from)(?=.*--fenced)(?=.*--apply)/u,
+  script: /1-prepare(?=.*--from)(?=.*--fenced)(?=.*--apply)/u,
   change: `gzip <${offsiteBackup} | age -r ${recipient} >"$WORLD/disk/host-1/root/backup"`,
   editWords: (words) =>
     words.flatMap((word) =>
@@ -91,6 +93,31 @@ const archiveIsEncoded: Variation = {
     ),
   expected: /^Done\./mu,
   isBadNews: false,
+};
+
+const savePlan = ([script]: readonly string[]) =>
+  `${script} --save-plan /root/plan.json --no-partition`;
+const applyPlan = ([script]: readonly string[]) =>
+  `${script} --yes --plan /root/plan.json --fenced host-2,host-3`;
+const savedPlan = {
+  script: /recover\.sh/u,
+  change: ':',
+  expected: /^Promoting /mu,
+  isBadNews: true,
+};
+
+/** A fault strikes where its site is first reached. For a site of the check, that is while the plan is being made. */
+const faultWhileChecking: Variation = {
+  ...savedPlan,
+  name: 'a plan is saved and applied',
+  editWords: (words) => `${savePlan(words)} ; test $? = 3 && bash ${applyPlan(words)}`.split(' '),
+};
+
+const faultWhileApplying: Variation = {
+  ...savedPlan,
+  name: 'a saved plan is applied',
+  preparation: (words) => `bash ${savePlan(words)}`,
+  editWords: (words) => applyPlan(words).split(' '),
 };
 
 /** Every host gets a new address. */
@@ -116,6 +143,11 @@ export const worlds: readonly World[] = [
     name: 'swarm-return',
     scenario: createScenario('returning', {}, true),
     variations: [quorumIsBack, slotsAreLost],
+  },
+  {
+    name: 'saved-plan',
+    scenario: createScenario('returning', {}),
+    variations: [faultWhileChecking, faultWhileApplying],
   },
   {
     name: 'swarm-destroyed',
@@ -146,7 +178,7 @@ export const worlds: readonly World[] = [
     variations: [
       {
         name: 'the node stays held',
-        script: /promote-on-host-1/u,
+        script: /promote\.sh.*--host host-1/u,
         change: ':',
         expected: /app:n1 stays read-only/u,
         isBadNews: true,

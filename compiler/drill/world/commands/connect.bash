@@ -4,6 +4,10 @@
 is_mutation() { false; }
 
 respond() {
+  if [[ "${*: -1}" == 0 ]]; then # it only asks why a name has no address
+    printf 'bash: %s: Name or service not known\n' "${*: -2:1}" >&2
+    return 1
+  fi
   load cluster
   if [[ "$*" =~ /dev/tcp/([0-9a-z.:-]+)/([0-9]+) ]]; then
     connect "${BASH_REMATCH[1]}:${BASH_REMATCH[2]}"

@@ -52,7 +52,7 @@ parse_options() {
       -sf) SILENT=yes FAIL=yes ;;
       --http1.1) HTTP=1.1 ;;
       --include) HEADER_OUTPUT=- ;;
-      --noproxy | --connect-timeout | --max-time | --header | -H) shift ;;
+      --noproxy | --resolve | --connect-timeout | --max-time | --header | -H) shift ;;
       --write-out | -w) WRITE_OUT="$2" && shift ;;
       --output | -o) OUTPUT="$2" && shift ;;
       --dump-header | -D) HEADER_OUTPUT="$2" && shift ;;

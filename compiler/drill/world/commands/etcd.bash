@@ -54,7 +54,7 @@ respond() {
   fi
   printf '{"level":"info","msg":"ready to serve client requests"}\n'
   printf '%s\n' "${directory}" "${urls}" >"${WORLD}/processes/$$"
-  exec "${WORLD_SUITE}/holders/etcd" 3600
+  exec "${WORLD_SUITE}/holders/sleep" 3600
 }
 
 require_bindable() {

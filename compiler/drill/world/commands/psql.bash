@@ -58,6 +58,7 @@ answer_query() {
     *'sync -f'*) echo true ;;
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *awaited_standbys*) print_state ;;
+    *shared_range*) list_commits "${sql}" ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_profile ;;
     *"'has_slot'"*) print_peers ;;
@@ -84,14 +85,14 @@ is_postgres_up() {
 }
 
 print_state() {
-  local is_primary=true commits='"1":"0"' replicas='' history=null xid id
+  local is_primary=true commits='"1":"0"' replicas='' history=null next_xid=2 xid id
   local -a histories
   if [[ -z "${INSTANCE}" ]]; then
     POSITION="${LSN}" TIMELINE=1
   else
     is primary "${INSTANCE}" || is_primary=false
     for xid in "${!COMMITS[@]}"; do commits+=",\"$((xid + 1))\":\"$((EPOCH + COMMITS[xid]))\""; done
-    commits="${commits#*,}"
+    commits="${commits#*,}" next_xid=$((${#COMMITS[@]} + 1))
     histories=("${PGDATA}"/pg_wal/*.history)
     if ((TIMELINE > 1)); then history=$(sha256sum <"${histories[-1]}") history="\"${history%% *}\""; fi
     for id in "${REPLICATED[@]}"; do
@@ -100,7 +101,7 @@ print_state() {
   fi
   printf '{"is_primary":%s,"timeline":%s,"position":%s,"history":%s,"is_replaying":false,"commits":{%s},' \
     "${is_primary}" "${TIMELINE}" "${POSITION}" "${history}" "${commits}"
-  printf '"replicas":[%s],"has_spock":true,"is_archiving":true}\n' "${replicas}"
+  printf '"next_xid":%s,"replicas":[%s],"has_spock":true,"is_archiving":true}\n' "${next_xid}" "${replicas}"
 }
 
 # Patroni knows every server that has ever been a member.
@@ -108,6 +109,15 @@ print_readiness() {
   local hosts
   hosts=$(cut -d '|' -f 5 "${STATE_DIR}"/members/* | sed 's|.*//||; s/.*/"&"/' | paste -sd ,)
   printf '{"etcd_hosts":[%s],"ready_slots":["slot"]}\n' "${hosts}"
+}
+
+list_commits() {
+  local sql="$1" until xid listed=''
+  [[ "${sql}" =~ ([0-9]+).::bigint\ AS\ until ]] || unsupported "${sql}"
+  until="${BASH_REMATCH[1]}"
+  for ((xid = 1; xid < until; xid++)); do listed+=",\"${xid}\":[\"$((EPOCH + COMMITS[xid - 1]))\",true]"; done
+  printf '{"shared_range":{%s},"later":{"own":%s,"received":0,"is_complete":true}}\n' \
+    "${listed#,}" "$((${#COMMITS[@]} + 1 - until))"
 }
 
 compare_commits() {

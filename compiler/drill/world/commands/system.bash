@@ -16,7 +16,7 @@ is_mutation() {
 respond() {
   case "${COMMAND}" in
     chattr) ;;
-    df | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
+    stat | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
     rsync) fake_rsync "${@: -2}" ;;
     rclone) if [[ "$1" == copy ]]; then fake_rsync "${@: -2}"; else printf '{"Features":{"IsLocal":false}}\n'; fi ;;
     ss) if [[ "$*" == *':7946' ]]; then echo 'LISTEN 0 4096 *:7946 *:*'; fi ;;
@@ -39,11 +39,11 @@ fake_flock() {
   exec flock "$@"
 }
 
-fake_df() {
+fake_stat() {
   local free
   take free free
-  if [[ -z "${free}" ]]; then exec df "$@"; fi
-  printf 'Avail\n%s\n' "${free}"
+  if [[ -z "${free}" || "$*" != *'%a %S'* ]]; then exec stat "$@"; fi
+  printf '%s 1024\n' "${free}"
 }
 
 # Every remote directory is the world's off-host/.

@@ -12,7 +12,7 @@ respond() {
     return
   fi
   take unit unit
-  if [[ "$*" == *.timer* || "$*" =~ ^(disable\ --now|try-restart)\ (patroni|mcp)- ]] || is orchestrator swarm; then return 0; fi
+  if [[ "$*" == *.timer* || "$*" == *@check.service || "$*" =~ ^(disable\ --now|try-restart)\ (patroni|mcp)- ]] || is orchestrator swarm; then return 0; fi
   if [[ "${*: -1}" == patroni-app-n1-* && "${verb}" =~ ^(enable|disable|restart)$ ]]; then
     load_model
     verb="${verb/enable/start}" unit="${*: -1}"
@@ -32,6 +32,7 @@ respond() {
     'stop '*) stop_unit "${host}" ;;
     'kill '*) kill_unit ;;
     'start '*) start_unit "${host}" ;;
+    'restart '*) stop_unit "${host}" && start_unit "${host}" ;;
     *) unsupported "$*" ;;
   esac
 }

@@ -42,10 +42,10 @@ give_config() {
   data_of "${host}"
   if ! is generation 0.6; then fields+=",\"etcd_mode\":\"${mode}\",\"etcd_server\":{\"log_level\":\"fatal\"}"; fi
   if [[ "${mode}" == client ]]; then
-    for server in "${HOSTS[@]}"; do
+    while read -r server; do
       take_url endpoint "${server}" client
-      if is "host/${server}/mode" server; then endpoints+=",\"${endpoint}\""; fi
-    done
+      endpoints+=",\"${endpoint}\""
+    done <"${STATE_DIR}/servers"
     fields+=",\"etcd_client\":{\"endpoints\":[${endpoints#,}]}"
   fi
   printf '{"etcd_username":"host-%s","etcd_password":"%s"%s}\n' "${host}" "${password}" "${fields}" \

@@ -1,4 +1,4 @@
 # Prints a pattern for the commands that manage services, which need root.
 get_service_command_pattern() {
-  printf '%s\n' 'systemctl |docker (config|info|kill|load|login|network|node|pull|save|secret|service|stack|swarm)\b'
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
 }

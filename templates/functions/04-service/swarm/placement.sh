@@ -48,7 +48,7 @@ pin_service() {
 
 announce_node_replacement() {
   local host="$1"
-  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
+  announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 

@@ -9,7 +9,7 @@ probe_service_start() {
   elif replicas=$(probe_replicas "${service}"); then
     if ((replicas > 0)); then state='starting'; fi
   elif [[ -e /run/docker.pid ]]; then
-    docker_start=$(stat -c %Y /run/docker.pid) && now=$(date +%s) || return
+    docker_start=$(get_modification_time /run/docker.pid) && now=$(date +%s) || return
     if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
   fi
   echo "${state}"

@@ -55,5 +55,5 @@ install_config() {
   local credentials_dir="$1"
   # Change: write ${CONFIG_FILE} (from the backup, keeping a numbered copy)
   run install -D -m 600 --backup=numbered -- "${credentials_dir}/files${CONFIG_FILE}" "${CONFIG_FILE}"
-  run sync -f -- "${CONFIG_FILE}"
+  run with_timeout 600 sync --file-system -- "${CONFIG_FILE}"
 }

@@ -7,7 +7,7 @@ require_postgres_packages() {
   fi
   if ! has_usable_postgres "${packages}"; then
     die 69 'pgEdge Postgres and Spock are not installed, so the Control Plane would exit' \
-      'install the same pgedge-* packages as on the other hosts, then run this script again'
+      'install the same pgedge-* packages as on the other hosts (see Replacement machines in systemd.md), then run this script again'
   fi
 }
 

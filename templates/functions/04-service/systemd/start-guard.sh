@@ -29,7 +29,7 @@ get_start_guard_script() {
   for host in "${SERVERS[@]}"; do
     if [[ "${host}" != "${HOST}" ]]; then arguments+=("${PEER_URL_OF["${host}"]}"); fi
   done
-  echo '# Fails if the cluster was recovered without this host. Installed and removed by before/install-timer-on-*.sh.'
+  echo '# Fails if the cluster was recovered without this host. Installed and removed by before/install-timer.sh.'
   declare -f check_start get_local_cluster_id has_recovered_without
   echo "check_start ${arguments[*]@Q}"
 }
@@ -74,7 +74,8 @@ get_local_cluster_id() {
 has_recovered_without() {
   local peer_url="$1" host="$2" cluster_id="$3"
   local response
-  response=$(timeout 10 curl -q -sf --globoff --noproxy '*' --connect-timeout 2.5 --max-time 8 --http1.1 --include \
+  # A dead name server gets 1 s in place of the usual 5 s, which would use up the time to connect.
+  response=$(RES_OPTIONS='timeout:1' curl -q -sf --globoff --noproxy '*' --connect-timeout 2.5 --max-time 8 --http1.1 --include \
     --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
     "${peer_url}/members") || return
   if [[ ! "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]]; then return 1; fi

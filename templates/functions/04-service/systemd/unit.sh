@@ -13,7 +13,7 @@ write_drop_in() {
   # Change: write /etc/systemd/system/${SERVICE}.d/${name}
   run write_file "${path}"
   run chmod 644 -- "${path}"
-  run sync -- /etc/systemd/system
+  run flush_to_disk /etc/systemd/system
 }
 
 remove_drop_in() {
@@ -22,6 +22,6 @@ remove_drop_in() {
   if [[ -e "${path}" ]]; then
     # Change: rm /etc/systemd/system/${SERVICE}.d/${name}
     run rm -- "${path}"
-    run sync -- "${path%/*}"
+    run flush_to_disk "${path%/*}"
   fi
 }

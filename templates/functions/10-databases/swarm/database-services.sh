@@ -56,7 +56,7 @@ recreate_database_swarm_objects() {
 create_swarm_object() {
   local kind="$1" name="$2"
   local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
-  debug "run: POST /${kind}s/create for ${name}"
+  log_change "POST /${kind}s/create for ${name}"
   # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
   status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
     -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \

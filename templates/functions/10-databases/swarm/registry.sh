@@ -30,6 +30,6 @@ require_registry() {
     if is_registry_answering "${image}"; then continue; fi
     if ! is_listed "${HOST}" "${hosts}"; then hosts="${HOST},${hosts}"; fi
     die 75 "no registry serves ${image}, so ${consequence}" \
-      "on ${hosts//,/, }, serve the saved images as no-registry.md says; then run this script again"
+      "on ${hosts//,/, }, serve the saved images with serve-images.sh (see no-registry.md); then run this script again"
   done
 }

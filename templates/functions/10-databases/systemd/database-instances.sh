@@ -40,8 +40,21 @@ query_with_timeout() {
 # Writes a dump in pg_dump's custom format.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
+  local program
+  program=$(find_newest_pg_dump) || return
   # Change: pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
-  run_postgres_client 86400 "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
+  run_postgres_client 86400 "${database}" "${instance}" "${database_name}" "${program:-pg_dump}" -wFc >"${file}"
+}
+
+# pg_dump refuses a server that is newer than itself. The one in PATH may be old: Debian's follows the default cluster.
+find_newest_pg_dump() {
+  local in_path program version
+  in_path=$(type -P pg_dump) || in_path=''
+  for program in "${in_path}" /usr/pgsql-*/bin/pg_dump /usr/lib/postgresql/*/bin/pg_dump; do
+    if [[ ! -x "${program}" ]]; then continue; fi
+    version=$(with_timeout 30 "${program}" --version) || return
+    if [[ "${version}" =~ [0-9][0-9.]* ]]; then echo "${BASH_REMATCH[0]} ${program}"; fi
+  done | sort -V | sed -n '$s/^[^ ]* //p'
 }
 
 # Runs psql or pg_dump against an instance, as the superuser. The certificate comes from etcd, because this host may be
@@ -49,18 +62,19 @@ dump_instance() {
 run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection directory search_path='' status=0
-  local certificates="${SCRATCH}/query.${BASHPID}" # several queries of one instance can run at once
+  # Several queries of one instance can run at once. A job's own directory may be named DATABASE:NODE, and libpq would
+  # take a key's path with a colon for the name of an OpenSSL engine.
+  local certificates="${SHARED_SCRATCH:-${SCRATCH}}/query.${BASHPID}"
   access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ <<<"${access}"
   connection="host=${host} port=${port}"
   if has_any_address_changed; then connection=$(replace_former_addresses . <<<"${connection}") || return; fi
   write_superuser_certificates "${access}" "${certificates}" || return
-  # The newest version comes first in the path, because pg_dump refuses to dump a server that is newer than itself.
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
   PATH="${PATH}${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
     PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
     with_timeout "${seconds}" "${program}" "${flags}" \
-    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" "${arguments[@]}" || status=$?
+    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=$((10 * ${WAIT_FACTOR:-1}))" "${arguments[@]}" || status=$?
   rm -f -- "${certificates}".* || return
   return "${status}"
 }

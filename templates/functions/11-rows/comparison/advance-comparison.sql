@@ -6,7 +6,7 @@
 --   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
 --   tables              the number of replicated tables
 --   checked             {NODE: TIME}: the plan covers the transactions that the node has discarded up to that time
---   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
+--   accepted            the differences that the operator has decided to leave: see accept-differences.sql
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
 --   proposal            {id, is_approved, is_open_ended, open_copies, lookups} for the changes with evidence, or null
 --   approvals           [{id, changes_rows}] for the --approve IDs that have taken a choice in this run
@@ -30,6 +30,7 @@ BEGIN
   PERFORM pg_temp.watch_busy_rows();
   PERFORM pg_temp.list_unexplained();
   PERFORM pg_temp.list_questions();
+  PERFORM pg_temp.keep_accepted();
   PERFORM pg_temp.widen_questions();
   INSERT INTO plan_comparison.scans (name) TABLE tied ON CONFLICT DO NOTHING;
   IF FOUND THEN RETURN false; END IF;
@@ -68,7 +69,7 @@ SELECT jsonb_build_object(
     FROM scans),
   'checked', (SELECT jsonb_object_agg(node, wall_time) FROM cutoffs),
   'accepted', (SELECT coalesce(accepted, '{}') - ARRAY(SELECT name FROM scans WHERE is_done) FROM request)
-    || (SELECT coalesce(jsonb_object_agg(name, rows), '{}') FROM questions WHERE answer = 'leave it' AND rows > 0),
+    || pg_temp.describe_accepted(ARRAY(SELECT name FROM questions WHERE answer = 'leave it')),
   'changes', ARRAY(
     SELECT jsonb_build_object('node', node, 'table', name, 'evidence', reason) || pg_temp.count_changes(
       sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))

@@ -7,11 +7,18 @@
 #   tables                     the tables to compare again
 #   gaps                       why nodes may lack commits. Kept while rows differ, as the original evidence is deleted
 #   checked, notes             the discarded transactions and the repair notes that the comparison has covered
-#   accepted                   {TABLE: ROWS} for the differences that the operator has decided to leave
+#   accepted                   the differences that the operator has decided to leave: see accept-differences.sql
 include "plan-words";
 
 def remaining_gaps: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
   | [.gaps[]? | select(if .name then $differing[.name] else $differing != {} end)];
+
+# The fingerprints of accepted rows are part of the next request, which must fit into one argument of psql. If they
+# are too long, keep only the one that covers all rows of a table, or else none. A later comparison then asks again
+# sooner.
+def shorten_fingerprints:
+  def shorten(rule): if (tojson | length) > 30000 then (.[] | objects) |= rule else . end;
+  shorten(map_values(.[:1])) | shorten({});
 
 input as $request | input
 | if .is_planned | not then
@@ -19,7 +26,7 @@ input as $request | input
       + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
     | {database, run, checked, tables, accepted, gaps: .earlier_gaps, is_total, is_unfinished, findings}
   else {
-    database: $request.database, run: $request.run, accepted,
+    database: $request.database, run: $request.run, accepted: (.accepted // {} | shorten_fingerprints),
     changes, plan_id: .proposal.id, questions: (open_questions | map(del(.lookup))),
     notes: $request.notes,
     checked: ($request.checked + if $obstacle == "" then .checked else {} end),

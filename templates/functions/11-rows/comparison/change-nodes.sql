@@ -30,8 +30,9 @@ BEGIN
   IF target IN (SELECT node FROM pg_temp.find_unapproved()) THEN
     RAISE 'the changes are not approved, and the node is not a new copy that is closed to clients';
   END IF;
-  INSERT INTO plan_comparison.repairs
-  SELECT target, xid FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (xid bigint);
+  INSERT INTO plan_comparison.inserts
+  SELECT node, name, key, (SELECT id FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (id bigint))
+  FROM plan_comparison.changes WHERE node = target AND old_row IS NULL;
 EXCEPTION WHEN OTHERS THEN
   IF wanted IS NULL OR SQLSTATE ~ '^(08|40|5)' THEN RAISE; END IF; -- a connection, a lock or a resource, not the rows
   RAISE USING MESSAGE = SQLERRM, TABLE = wanted;

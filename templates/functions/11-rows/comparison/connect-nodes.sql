@@ -111,12 +111,15 @@ SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
+  every(has_deletes) AS has_deletes, every(has_updates) AS has_updates, every(has_truncates) AS has_truncates,
   min(caveat) AS caveat, bool_or(has_deltas) AS has_deltas, every(has_whole_updates) AS has_whole_updates,
   (array_agg(node ORDER BY size DESC))[1] AS largest, min(root) AS root
-FROM nodes, pg_temp.query(node,
-  'SELECT name, root, shape, has_key, has_deletes, has_filter, size, caveat, has_deltas, has_whole_updates FROM tables')
-  AS (name text, root text, shape text, has_key boolean, has_deletes boolean, has_filter boolean, size bigint,
-    caveat text, has_deltas boolean, has_whole_updates boolean)
+FROM nodes, pg_temp.query(node, $sql$
+  SELECT name, root, shape, has_key, has_deletes, has_updates, has_truncates, has_filter, size, caveat, has_deltas,
+    has_whole_updates FROM tables $sql$)
+  AS (name text, root text, shape text, has_key boolean, has_deletes boolean, has_updates boolean,
+    has_truncates boolean, has_filter boolean, size bigint, caveat text, has_deltas boolean,
+    has_whole_updates boolean)
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 

@@ -1,9 +1,11 @@
 # Reads a repair plan, and prints its row changes as a table. If $is_final, also prints the choices that the operator
 # still has to make, with their --approve IDs.
+include "natural-order";
 include "plan-words";
 
 def table: map(map(tostring)) | (transpose | map(map(length) | max + 2)) as $widths
   | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | "  " + add;
+def in_order_of_source: sort_by(.source == null, (.source // "" | natural_key));
 def describe_choice: "    --approve \(.id)   " + if .source == null then
     "leave it as it is" + if .is_open_ended then ", however many of its rows differ by then (open-ended)" else "" end
   elif .counts == [] then "\(.source) is right: "
@@ -18,13 +20,13 @@ def describe_open_end: select(.proposal.is_open_ended)
   | "This choice is open-ended, because Spock may discard more rows until then. "
     + "Your approval covers those rows too, but only for the nodes, tables and kinds of change shown above";
 def describe_completeness: select(.gaps | length > 0)
-  | (.gaps | map("\(.node) \(.cause)") | unique | join("; ")) as $gaps
+  | (.gaps | map("\(.node) \(.cause)") | unique_names | join("; ")) as $gaps
   | if .complete then "  No missed or discarded commit is on record for \(.complete); \($gaps)"
     else "  No node is known to have every commit: \($gaps)" end;
 
 (select(.changes != [] or open_questions != []) | describe_completeness),
 (.changes | select(. != []) | [["NODE", "TABLE", "INSERTS", "UPDATES", "DELETES", "EVIDENCE"]]
-  + map([.node, .table, .inserts, .updates, .deletes, .evidence]) | table),
+  + (sort_by(.node | natural_key) | map([.node, .table, .inserts, .updates, .deletes, .evidence])) | table),
 (select(needs_approval and ($is_final | not)) | "  The plan is to \(describe_first_choice)", "  \(describe_open_end)"),
 (select(.questions and ($is_final | not)) | open_questions | select(. != [])
   | "  These tables stay unchanged for now, and their choices are shown afterwards: \(map(.table) | list)"),
@@ -36,10 +38,11 @@ def describe_completeness: select(.gaps | length > 0)
     | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and \(.reason // "nothing proves which is right")" end)",
       (.busy | values | "    Applications keep writing \(.) of these rows. If you choose a node as the right one, you will be asked to pause the writes briefly"),
       (select(.unseen > 0) | "    Some rows changed too often to be compared, and may be equal on all nodes. To find out, pause their writes, and run the same command again"),
-      (.choices[] | describe_choice)),
+      (.choices | in_order_of_source[] | describe_choice)),
   (select(.joint_choices[0].tables == (open_questions | map(select(.obstacle | not)) | length))
     | "  Or answer for all \(.joint_choices[0].tables) tables at once, which keeps their foreign keys intact:",
-      ([open_questions[].choices[] | select(.is_open_ended).source] as $open_ended | .joint_choices[]
+      ([open_questions[].choices[] | select(.is_open_ended).source] as $open_ended
+        | .joint_choices | in_order_of_source[]
         | "    --approve \(.id)   " + if .source then "\(.source) is right in all of them" else "leave them as they are" end
         + if IN(.source; $open_ended[]) then " (open-ended where marked above)" else "" end)),
   (select(is_held and .changes != []) | "  The changes at the top of this plan are not applied until you have decided on these tables. They are the same whichever node you choose"),

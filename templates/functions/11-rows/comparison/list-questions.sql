@@ -93,9 +93,7 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   SELECT 'the schema', 0, 'the schemas differ, and the missed rows may depend on that', true, false FROM request
   WHERE has_other_schema AND EXISTS (TABLE doubts) AND EXISTS (TABLE plan_comparison.changes);
 
-  UPDATE questions AS q SET answer = 'leave it' FROM request
-  WHERE is_accepting OR NOT is_blocking AND rows BETWEEN 1 AND (accepted->>name)::bigint
-    AND NOT EXISTS (SELECT FROM gaps WHERE is_new AND gaps.name = q.name) $$;
+  UPDATE questions SET answer = 'leave it' FROM request WHERE is_accepting $$;
 
 -- Lists the tables that a foreign key links to a table on which the operator has yet to decide. Repairing only one
 -- side could violate the foreign key. So the linked tables are compared too, and the operator is asked about them

@@ -94,8 +94,9 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   SELECT subject, choices.answer,
     CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
   FROM choices JOIN questions ON name = subject
-  LEFT JOIN (SELECT name, sum(hashtextextended(key, 0)) AS keys FROM unexplained WHERE NOT is_busy GROUP BY 1)
-    AS differing USING (name)
+  LEFT JOIN (
+    SELECT name, sum(hashtextextended(ROW(key, node, copies > 0)::text, 0)) AS keys
+    FROM unexplained JOIN states USING (name, key) WHERE NOT is_busy GROUP BY 1) AS differing USING (name)
   WHERE choices.answer = 'leave it' $$;
 
 -- Builds the choices that the operator can approve, and hashes each into its --approve ID. Some choices do not list
@@ -177,10 +178,10 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   -- has been chosen as the right one, or if a newly copied node cannot accept clients until those rows are
   -- verified. Normally the other changes are applied first, because they may make the pause unnecessary. A table
   -- with delta-apply columns (for which Spock replicates the amount added, as for a balance) does not wait.
-  UPDATE questions AS q SET needs_pause = true FROM tables, request
+  UPDATE questions AS q SET needs_pause = true FROM tables
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'
-      ELSE is_strict AND accepted->q.name IS NULL AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL) END $$;
+      ELSE is_strict AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL) END $$;
 
 -- Describes the proposed repair for the operator: its --approve ID, and queries that show five affected rows of
 -- each table. Rows to be deleted are shown first, because a delete loses the most data.

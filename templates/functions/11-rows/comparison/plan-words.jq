@@ -1,10 +1,12 @@
 # Helpers that describe and classify a repair plan. advance-comparison.sql documents the fields of a plan.
+include "natural-order";
+
 def count($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
 def describe_counts: . as $all
   | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
     | select(. > 0) | count($noun)] | join(", ");
-def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
+def describe_by_node: group_by(.node | natural_key) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
 def describe_question: .obstacle
   // if .rows == 0 then "the nodes agree on \(.table), but may all lack some of its writes"
     elif .unseen == .rows then "\(.rows | count("row")) of \(.table) changed too often to be compared"

@@ -9,7 +9,7 @@
 -- `states` has each node's version of each row that seemed to differ. Every row is read twice, and `is_unmoved`
 -- means that it did not change in between.
 CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text, copy_of text, has_key boolean,
-  hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_repaired boolean,
+  hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb,
   is_unmoved boolean, is_still_there boolean, xid bigint);
 
 CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
@@ -17,7 +17,6 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   INSERT INTO states
   SELECT keys.name, keys.key, nodes.node, copy_of, true, first.hash, coalesce(first.copies, 0),
     first.origin, first.at, first.row_json,
-    (first.node, first.xid) IN (SELECT node, xid FROM plan_comparison.repairs) IS TRUE,
     (first.xid, first.hash) IS NOT DISTINCT FROM (later.xid, later.hash), later.hash IS NOT NULL, first.xid
   FROM keys JOIN tables ON tables.name = keys.name AND has_key CROSS JOIN nodes
   LEFT JOIN readings AS first
@@ -58,8 +57,11 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
   -- A replicated delete can arrive before the repair inserts its row. It then has no effect, and the row stays.
-  -- find-unapproved.sql recognizes this case by the text of its reason.
-  UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair' FROM states WHERE is_repaired
+  -- That is the only explanation if the table replicates every way in which a key can disappear. Otherwise the row
+  -- may be meant to stay on this node. find-unapproved.sql recognizes this case by the text of its reason.
+  UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair'
+  FROM states JOIN plan_comparison.inserts USING (node, name, key, xid) JOIN tables USING (name)
+  WHERE is_strict AND has_updates AND has_truncates
   UNION ALL SELECT name, key, node, at, hash, max(copies) - sum(copies), 'applied twice'
   FROM readings JOIN tables USING (name) JOIN nodes USING (node) WHERE NOT has_key AND origin <> id AND at > '-infinity'
   GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
@@ -100,8 +102,9 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
       ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
 -- Proposes to make each differing row on a newly copied node equal to the row on its source node. A row that a
--- client has written on the copy is kept. If the copy already accepts clients and --source-of-truth names another
--- node than its source, nothing is proposed, and that option decides.
+-- client has written on the copy is kept. So is a row that the source lacks in a table whose deletes stay local:
+-- the source may have purged it, and the copy may be the last node that has it. If the copy already accepts clients
+-- and --source-of-truth names another node than its source, nothing is proposed, and that option decides.
 CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node
@@ -111,6 +114,7 @@ CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
   WHERE own.is_unmoved AND (source.is_unmoved OR own.hash IS NULL AND source.is_still_there) AND NOT EXISTS (
     SELECT FROM readings JOIN nodes USING (node)
     WHERE (name, key, node, origin) = (own.name, own.key, own.node, id))
+    AND (source.copies > 0 OR own.name IN (SELECT name FROM tables WHERE has_deletes))
     AND ((SELECT request.source FROM request) IN ('', source.node)
       OR own.node IN (SELECT node FROM pg_temp.list_closed_copies())) $$;
 

@@ -6,10 +6,10 @@
 --   evidence     what the missed commits have done: see read-wal.sql
 --   approvals    the terms that the operator has approved for one run of the script: see offer-choices.sql
 --   changes      the latest plan, with the `subject` of the choice that each change belongs to
---   repairs      the transactions that have applied a plan
+--   inserts      the rows that a repair has inserted, each with its transaction
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
 CREATE TEMP VIEW subject AS
-SELECT ROW('layout 5', losses, checked, tables, is_total,
+SELECT ROW('layout 6', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
@@ -32,7 +32,7 @@ BEGIN
     copies bigint, xid bigint, reason text, source text, subject text COLLATE "C" DEFAULT 'the proposal');
   CREATE UNLOGGED TABLE approvals (run text, id text, subject text COLLATE "C", answer text, node text,
     name text COLLATE "C", source text, kind text, key text COLLATE "C", xid bigint, copies bigint);
-  CREATE UNLOGGED TABLE repairs (node text, xid bigint);
+  CREATE UNLOGGED TABLE inserts (node text, name text COLLATE "C", key text COLLATE "C", xid bigint);
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 

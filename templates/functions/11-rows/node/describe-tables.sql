@@ -11,7 +11,7 @@
 -- Writes: temporary tables
 CREATE TEMP TABLE members AS
 SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,
-  replicate_update, replicate_delete
+  replicate_update, replicate_delete, replicate_truncate
 FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
 JOIN pg_class ON oid = set_reloid AND relkind = 'r'
 WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscription)
@@ -73,6 +73,7 @@ WHERE contype = 'f' AND conparentid = 0;
 CREATE TEMP TABLE tables AS
 WITH sets AS (
     SELECT id, bool_or(replicate_update) AS has_updates, bool_or(replicate_delete) AS has_deletes,
+      bool_or(replicate_truncate) AS has_truncates,
       CASE WHEN every(filter IS NOT NULL) THEN string_agg(filter, ' OR ') END AS filter
     FROM members GROUP BY id),
   keys AS (
@@ -97,7 +98,7 @@ WITH sets AS (
 SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root, relowner::regrole AS owner,
   relforcerowsecurity AS has_forced_policy,
   greatest(reltuples, relpages * 20)::bigint AS size, key_list IS NOT NULL AS has_key,
-  has_deletes AND key_list IS NOT NULL AS has_deletes, filter IS NOT NULL AS has_filter,
+  has_deletes AND key_list IS NOT NULL AS has_deletes, has_updates, has_truncates, filter IS NOT NULL AS has_filter,
   ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
   key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
   row_json, whole_json, hash, caveat, has_deltas,

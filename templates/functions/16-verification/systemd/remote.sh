@@ -3,12 +3,11 @@
 # other host compare its rows.
 advise_verifying_on_other_hosts() {
   local reports="$1"
-  local database host option directory="${SELF%/*}"
-  directory="${directory%/if-needed}/if-needed"
+  local database host option script="${SELF%/*/*}/databases/verify-databases.sh"
   jq -r 'select(.obstacle == "elsewhere") | "\(.id) \(first(.nodes[]).hosts[0]) "
     + if any(.findings[]; .status == "repair") then "--compare \(.id)" else "" end' \
     <<<"${reports}" | while read -r database host option; do
-    info "To verify ${database}, run on ${host}: bash ${directory@Q}/verify-databases-on-${host}.sh --apply --ask \
---database ${database}${option:+ ${option}}"
+    info "To verify ${database}, run on ${host}: bash ${script@Q} --apply --ask --host ${host} \
+--recovery-host ${RECOVERY_HOST} --database ${database}${option:+ ${option}}"
   done
 }

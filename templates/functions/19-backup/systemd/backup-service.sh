@@ -45,7 +45,7 @@ get_repository_info() {
   local config owner
   config=$(sed -nE 's/^ExecStart=[^ ]+ //p' -- "/etc/systemd/system/patroni-${instance}.service") || return
   config="${config%/*}/pgbackrest.backup.conf"
-  owner=$(stat -c %U -- "${config}") || return
+  owner=$(describe_file %u "${config}") || return
   with_timeout 30 runuser -u "${owner}" -- pgbackrest info --config "${config}" --stanza db --repo "${number}" \
     --output json
 }

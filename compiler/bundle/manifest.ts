@@ -1,0 +1,65 @@
+// The files of a bundle, and SHA256SUMS, which lists them in the format of coreutils.
+
+import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
+import type { EmittedFile } from '../emit/scripts/script.ts';
+import { sha256 } from '../io/sha256.ts';
+import type { ToolFile } from '../tools/tool.ts';
+
+/** The manifest of a bundle: `<sha256>  <path>` for every other file, sorted by path. */
+export const manifestName = 'SHA256SUMS';
+
+/** The detached signature, which the manifest cannot list. */
+export const signatureName = `${manifestName}.sig`;
+
+/** The summary of a bundle that a team commits. */
+export const lockName = 'bundle.lock';
+
+/** Files are produced on demand, so that memory does not grow with the number of hosts. */
+export type Contents = Iterable<EmittedFile | ToolFile>;
+
+export function getFileBytes(file: EmittedFile | ToolFile): Buffer {
+  if ('text' in file) return Buffer.from(file.text);
+  const { buffer, byteOffset, byteLength } = file.bytes;
+  return Buffer.from(buffer, byteOffset, byteLength);
+}
+
+export interface ManifestEntry {
+  readonly path: string;
+  readonly sha256: string;
+}
+
+export function formatManifest(sums: readonly ManifestEntry[]): string {
+  const sorted = [...sums].sort((a, b) => (a.path < b.path ? -1 : 1));
+  return sorted.map((each) => `${each.sha256}  ${each.path}\n`).join('');
+}
+
+/** The last line of bundle.lock. */
+export function digestOtherFiles(sums: readonly ManifestEntry[]): string {
+  return `files sha256:${sha256(formatManifest(sums.filter(({ path }) => path !== lockName)))}`;
+}
+
+/** Parses a manifest. Returns null if it is malformed or a path escapes the bundle. */
+export function readManifest(text: string): readonly ManifestEntry[] | null {
+  const sums: ManifestEntry[] = [];
+  for (const line of text.split('\n').slice(0, -1)) {
+    const [, sum, path] = /^([0-9a-f]{64}) {2}([^\\\r]+)$/u.exec(line) ?? [];
+    if (sum === undefined || path === undefined || !staysInside(path)) return null;
+    sums.push({ sha256: sum, path });
+  }
+  return sums.length === 0 || !text.endsWith('\n') ? null : sums;
+}
+
+/** Whether a path stays inside the bundle and has no empty, `.` or `..` part. */
+function staysInside(path: string): boolean {
+  return path.split('/').every((part) => part !== '' && part !== '.' && part !== '..');
+}
+
+/** Detects a text-mode copy, which would otherwise be reported as a mismatch in every file. */
+export function checkLineEndings(name: string, manifest: string): Diagnostic | null {
+  if (!manifest.includes('\r\n')) return null;
+  return createDiagnostic('BUN045', name, {
+    what: `${manifestName} in ${name} has Windows line endings`,
+    why: 'The bundle was copied as text, which changes every file.',
+    remedy: 'Copy it again in binary mode, or use an archive from "plan pack".',
+  });
+}

@@ -1,0 +1,56 @@
+// The commands that the check script may run. Whatever is not listed here counts as a change.
+
+/** Stands for a value that is known only at run time. */
+export const unknown = '?';
+/** Stands for a script's scratch directory, which is in memory. */
+export const scratch = '<scratch>';
+
+/** These write only to their standard output, or change nothing but the shell and its own processes. */
+const harmlessCommands = new Set(
+  `: break cd compgen continue declare echo exit export false jobs kill local mapfile printf read readonly return set shift
+  shopt test trap true type ulimit umask unset wait
+  base64 cat cut du getent grep head jq od paste readlink realpath sha256sum sleep stat tail tr uname wc`.split(
+    /\s+/u,
+  ),
+);
+
+const inScratch = String.raw`${scratch}(?!\S*\.\.)\S*`;
+
+/** The uses of other commands that only read, or that write only to the scratch directory. */
+const harmlessUses = [
+  /^docker (info|ps|inspect|stack config|(node|service|image|\?) (ls|inspect|ps))\b/u,
+  /^systemctl show /u,
+  /^(dpkg-query --show|rpm --query|ip -o route get) /u,
+  /^ip -o address$/u,
+  /^etcdutl snapshot status /u,
+  // What a transaction does is not in its arguments. The check has one, and sends it only to the etcd on its scratch copy.
+  /^etcdctl --dial-timeout \S+ --command-timeout \S+ (get |txn -w json$)/u,
+  /^curl (?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|-F)))/u,
+  /^bash -c <\/dev\/tcp\/\S+ \S+ \S+$/u,
+  /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 \?)$/u,
+  /^(jq|openssl|tar|\S*\?) (--)?version$/u,
+  /^openssl (x509|pkey|genpkey|verify|dgst|rand) (?!.*-out )/u,
+  /^date( -u| -d \S+)? \+/u,
+  /^sort(?!.* -o)( |$)/u,
+  /^sed(?!.* (-i|--in-place)) /u,
+  /^awk (?!.*(system\(|print[^;}\n]*[>|]))/su,
+  /^find (?!.* -(delete|exec|execdir|ok|fls|fprint\w*)\b)/u,
+  /^xargs -r printf /u,
+  /^(gzip -cdf?|\? -dc|age --decrypt --identity \S+)$/u, // decoders, to standard output
+  /^tar (-xO|--list )/u,
+  /^exec( \/usr\/bin\/env -i .* bash -p \? \?)?$/u, // opens a descriptor, or restarts the script in a clean environment
+  /^mktemp -d \/dev\/shm\/plan\.X+$/u,
+  ...[
+    `(mkdir( -p)?|mkfifo|rm( -rf)?) -- ${inScratch}$`,
+    `cp -T --reflink=auto -- \\S+ ${inScratch}$`,
+    `tar -xf \\S+ -C ${inScratch} `,
+    `etcdutl snapshot restore \\S+ --data-dir ${inScratch} `,
+    `etcd --data-dir ${inScratch} `,
+    `> (${inScratch}|/dev/null|<descriptor>|\\d|-)$`,
+  ].map((use) => new RegExp(`^${use}`, 'u')),
+];
+
+export function isHarmless(words: readonly string[]): boolean {
+  const command = words.join(' ');
+  return harmlessCommands.has(words[0] ?? '') || harmlessUses.some((use) => use.test(command));
+}

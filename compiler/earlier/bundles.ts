@@ -1,0 +1,80 @@
+// Reads the layout that bundles had up to plan/8. A pre-incident bundle had a folder for each possible recovery host, with a
+// plan and with scripts for all hosts.
+
+import { compareIds } from '../cluster/hosts.ts';
+import { asRecord } from '../io/json.ts';
+import { readEarlierName } from './names.ts';
+
+/** Maps each script path to the host that it runs on. */
+type ScriptHosts = ReadonlyMap<string, string>;
+
+/** The plans of a bundle by their folder, which is `HOST/` or empty. */
+type Plans = ReadonlyMap<string, unknown>;
+
+/** Picks the plans out of a bundle's paths, in the order of their recovery hosts. */
+export function listEarlierPlanPaths(paths: Iterable<string>): readonly string[] {
+  return [...paths].filter((path) => /^(?:[^/]+\/)?plan\.json$/u.test(path)).sort(compareIds);
+}
+
+/** Plan formats nest scripts differently, but each script has a `path` and a `host`. */
+export function mapEarlierScripts(plans: Plans): ScriptHosts {
+  const hosts = new Map<string, string>();
+  const search = (value: unknown, folder: string): void => {
+    if (typeof value !== 'object' || value === null) return;
+    if ('path' in value && 'host' in value) hosts.set(`${folder}${value.path}`, String(value.host));
+    else for (const inner of Object.values(value)) search(inner, folder);
+  };
+  for (const [folder, plan] of plans) search(plan, folder);
+  return hosts;
+}
+
+/** The documents and utilities in one recovery host's folder, which client hosts do not get. */
+const planDocument =
+  /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
+
+/** Says whose archive has each file, as the bundle's own review.sh expects it. */
+export function mapEarlierHolders(paths: readonly string[], scripts: ScriptHosts) {
+  // Releases without REVIEW.html expect every document on every host.
+  const isDivided = paths.includes('REVIEW.html');
+  const getHolder = (path: string) => {
+    const host = scripts.get(path);
+    if (host !== undefined) return { kind: 'script', host } as const;
+    if (isDivided && path.endsWith('REVIEW.html')) return { kind: 'reviewer' } as const;
+    const recoveryHost = isDivided ? planDocument.exec(path)?.[1] : undefined;
+    return recoveryHost === undefined
+      ? ({ kind: 'everyone' } as const)
+      : ({ kind: 'document', host: recoveryHost } as const);
+  };
+  return new Map(paths.map((path) => [path, getHolder(path)]));
+}
+
+/** Picks one script of each kind for `plan review`, from the first plan whose recovery host's scripts are present. */
+export function selectEarlierExamples(
+  plans: Plans,
+  present: readonly string[],
+  omitted: ScriptHosts,
+) {
+  const getRecoveryHost = (plan: unknown) => String(asRecord(asRecord(plan).recovery).host);
+  const [folder = '', plan] =
+    [...plans].find(([, each]) => present.includes(getRecoveryHost(each))) ?? [...plans][0] ?? [];
+  const { scripts } = asRecord(plan);
+  const examples = new Map<string, { path: string; isUsual: boolean; similar: string[] }>();
+  for (const { path, role, when, subject } of Array.isArray(scripts) ? scripts.map(asRecord) : []) {
+    if (omitted.has(`${folder}${path}`)) continue;
+    const kind = [role, when, subject === getRecoveryHost(plan) && when !== 'before'].join();
+    const example = examples.get(kind);
+    if (example === undefined)
+      examples.set(kind, { path: `${folder}${path}`, isUsual: when === 'always', similar: [] });
+    else example.similar.push(String(subject));
+  }
+  return [...examples.values()];
+}
+
+export function findEarlierBackupScript(
+  paths: readonly string[],
+  host: string,
+): string | undefined {
+  return paths.find(
+    (path) => readEarlierName(path)?.role === 'snapshot' && path.endsWith(`-on-${host}.sh`),
+  );
+}

@@ -1,0 +1,27 @@
+// Emits everything in a bundle that is not a document.
+
+import type { Plan } from '../plan/ir.ts';
+import { render } from './render.ts';
+import { resolveDependencies } from './scripts/link.ts';
+import { emitRecover } from './scripts/recover.ts';
+import { createScriptEmitter, type EmittedFile } from './scripts/script.ts';
+import { emitSetUp } from './scripts/set-up.ts';
+import type { Templates } from './templates.ts';
+import { emitTriage } from './triage.ts';
+
+/** Yields one file at a time, so that memory does not grow with the number of hosts. */
+export function* emitExecutables(plan: Plan, templates: Templates): Generator<EmittedFile> {
+  const { emit } = createScriptEmitter(plan, templates);
+  for (const script of plan.scripts) yield emit(script);
+  yield emitRecover(plan, templates);
+  yield* emitSetUp(plan, templates);
+  yield* emitTriage(plan, templates);
+  yield emitReviewScript(plan, templates);
+}
+
+function emitReviewScript({ cluster }: Plan, { reviewScript, library }: Templates): EmittedFile {
+  const { functions } = resolveDependencies(library[cluster.orchestrator], reviewScript, {
+    functions: '',
+  });
+  return { path: 'review.sh', mode: 0o755, text: render(reviewScript, { functions }) };
+}

@@ -1,0 +1,32 @@
+// Declares what each job cannot undo. Its header, its dry run and the confirmation prompt show this.
+
+import type { Role } from '../../plan/ir.ts';
+import type { PlanView } from './view.ts';
+
+/** For a job that is not listed, the compiler describes the changes that it declares as irreversible. */
+export function listIrreversibleEffects({
+  swarm,
+}: PlanView): Readonly<Partial<Record<Role, string>>> {
+  return {
+    ...(swarm && {
+      prepare:
+        'reviving a Swarm that has lost quorum, which restarts every container on this host.',
+    }),
+    start:
+      'any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.',
+    remove:
+      'the database nodes on that host and on every other lost host are dropped, along with any rows they had not yet replicated.',
+    reattach: `promoting a database replica that was waiting for this host${swarm ? ', or replacing its Swarm node' : ''}.`,
+    ...(swarm && {
+      join: 'removing the old machine from the Swarm, and taking this one out of any other Swarm.',
+    }),
+    'client-restart': 'promoting a database replica that was waiting for this host.',
+    verify: 'finishing a pending promotion changes where its subscriptions resume.',
+    snapshot: 'removing old backups.',
+    're-add':
+      'deleting what a failed attempt has added. Without --target, instances whose data is missing on the recovery host are replaced, so their old disk can no longer be used.',
+    promote:
+      'a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.',
+    'verify-databases': 'finishing a pending promotion changes where its subscriptions resume.',
+  };
+}

@@ -1,0 +1,47 @@
+// Turns the steps of a plan into the commands of a recovery on one server.
+
+import type { Plan, Step } from './ir.ts';
+import { getScriptPath, jobs } from './jobs.ts';
+
+export interface Command extends Step {
+  readonly target: string;
+  /** The host on which the script runs. */
+  readonly host: string;
+  readonly path: string;
+  /** The options that tell the script which hosts are involved. */
+  readonly options: readonly string[];
+}
+
+/** The servers on which this plan can restore quorum. */
+export function listRecoveryHosts({ recovery, quorum }: Plan): readonly string[] {
+  return recovery.host === null ? quorum.servers : [recovery.host];
+}
+
+/** If any server can be the recovery host, documents take the first as their example. */
+export function getFirstRecoveryHost(plan: Plan): string {
+  return listRecoveryHosts(plan)[0] as string;
+}
+
+/** recover.sh applies the same rule in choose_scripts. */
+export function listCommands(
+  plan: Plan,
+  recoveryHost = getFirstRecoveryHost(plan),
+): readonly Command[] {
+  return plan.steps
+    .filter(({ target }) => target !== recoveryHost)
+    .map((step) => {
+      const target = step.target ?? recoveryHost;
+      const host = jobs[step.role].runsOn === 'target' ? target : recoveryHost;
+      const options = [
+        ...(target === host ? [] : ['--target', target]),
+        ...(host === recoveryHost || plan.recovery.host !== null
+          ? []
+          : ['--recovery-host', recoveryHost]),
+      ];
+      return { ...step, target, host, path: getScriptPath(step.role, host), options };
+    });
+}
+
+export function formatCommand({ path, options }: Pick<Command, 'path' | 'options'>): string {
+  return [path, ...options].join(' ');
+}

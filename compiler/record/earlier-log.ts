@@ -1,0 +1,131 @@
+// Extracts the start, the facts and the end of each run from a log of 0.7.0 or earlier, which has no events. Its lines
+// are `TIME  SCRIPT  MESSAGE`.
+
+import { readEarlierLogNames } from '../earlier/names.ts';
+import { listFindings, type Message, readMessage } from './earlier-messages.ts';
+import type { Entry } from './entry.ts';
+
+const logLine =
+  /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh|recover\.sh) {2}(.*)$/gmu;
+
+interface LoggedRun {
+  readonly script: string;
+  readonly host: string;
+  readonly time: string;
+  readonly arguments: string;
+  readonly messages: Message[];
+  end?: { readonly time: string; readonly status: number };
+}
+
+export function parseEarlierLog(text: string): readonly Entry[] {
+  // One log can span several recoveries. A run that does not name its recovery belongs to that of the previous run.
+  let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
+  const { runs, outside } = splitRuns(text);
+  const entries = runs.flatMap((run, index) => {
+    const texts = run.messages.map((message) => message.text);
+    recovery =
+      findRecovery(texts.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
+      recovery;
+    return listEntries(run, { ...recovery, run: `${run.time} ${index}` });
+  });
+  const common = {
+    ...recovery,
+    host: runs[0]?.host ?? '',
+    script: 'recover.sh',
+    run: '',
+    login: '',
+  };
+  const decisions = outside.flatMap(({ time, text: message }) =>
+    readMessage(message).map((finding): Entry => ({ ...common, ...finding, event: 'fact', time })),
+  );
+  return [...entries, ...decisions];
+}
+
+function listEntries(
+  { script, host, time, messages, end, ...run }: LoggedRun,
+  identity: Pick<Entry, 'plan' | 'incident' | 'run'>,
+): readonly Entry[] {
+  const collect = (pattern: RegExp) =>
+    messages.flatMap(({ text }) => pattern.exec(text)?.[1] ?? []);
+  const common = { ...identity, script, host, login: '' };
+  const fencedLists = [run.arguments, ...collect(/^Confirmed: (.*)/u)]
+    .join(' ')
+    .matchAll(/--fenced[ =](\S+)/gu);
+  const fenced = [...new Set([...fencedLists].flatMap(([, hosts = '']) => hosts.split(',')))].join(
+    ' ',
+  );
+  // plan/4 scripts wrote "Left out".
+  const loss = collect(/^(?:Data loss|At risk|Left out): (.*)/u).join('; ');
+  const failure =
+    end === undefined
+      ? collect(/^== (.*)/u).at(-1)
+      : [...new Set(collect(/^ERROR: (.*)/u))].join('; ');
+  const last = messages.at(-1)?.time ?? time;
+  const findings = [
+    { kind: 'fenced', time, text: fenced } as const,
+    { kind: 'failure', time, text: failure ?? '' } as const,
+    // Data loss is normally reported in a run's end entry. An interrupted run has no such entry, so its loss becomes a
+    // separate fact.
+    { kind: 'loss', time: last, text: end === undefined ? loss : '' } as const,
+  ].filter(({ text }) => text !== '');
+  const begun: readonly Entry[] = [
+    { ...common, event: 'start', time, sha256: '', arguments: run.arguments.split(' ') },
+    ...[...findings, ...listFindings(messages)].map(
+      (finding): Entry => ({ ...common, ...finding, event: 'fact' }),
+    ),
+  ];
+  if (end === undefined) return begun;
+  return [
+    ...begun,
+    {
+      ...common,
+      ...end,
+      event: 'end',
+      seconds: (Date.parse(end.time) - Date.parse(time)) / 1000,
+      changes: collect(/^run: (.*)/u).length,
+      step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
+      loss,
+      fenced,
+    },
+  ];
+}
+
+/** Runs are tracked by script, because a backup may still be uploading when another script starts. */
+function splitRuns(text: string) {
+  const runs: LoggedRun[] = [];
+  /** What recover.sh itself has logged, between the runs. */
+  const outside: Message[] = [];
+  const open = new Map<string, LoggedRun>();
+  const lines = [...text.matchAll(logLine)];
+  const earlier = readEarlierLogNames([...new Set(lines.map(([, , , script = '']) => script))]);
+  for (const [, day, clock, script = '', message = ''] of lines) {
+    const time = `${day}T${clock}`;
+    if (Number.isNaN(Date.parse(time))) continue;
+    if (script === 'recover.sh') {
+      outside.push({ time, text: message });
+      continue;
+    }
+    const host = earlier.get(script)?.host ?? '';
+    const args = /^All checks passed: (.*)/u.exec(message)?.[1];
+    const run: LoggedRun | undefined =
+      args === undefined ? open.get(script) : { script, host, time, arguments: args, messages: [] };
+    if (run === undefined) continue;
+    if (args !== undefined) {
+      runs.push(run);
+      open.set(script, run);
+    }
+    run.messages.push({ time, text: message });
+    const status = /^exit status (\d+)$/u.exec(message)?.[1];
+    if (status !== undefined) {
+      run.end = { time, status: Number(status) };
+      open.delete(script);
+    }
+  }
+  return { runs, outside };
+}
+
+/** Reads the plan and incident from the first mention of plan-recovery/PLAN-N. */
+function findRecovery(text: string) {
+  const [, plan, incident] = /plan-recovery\/([a-z0-9-]+-[0-9a-f]{12})-(\d+)\b/u.exec(text) ?? [];
+  return plan === undefined ? null : { plan, incident: Number(incident) };
+}

@@ -1,0 +1,127 @@
+// Renders AUDIT.html, which is AUDIT.md and the code that it links to in one file, without JavaScript. Element ids
+// and line numbers are relative to each function, so editing one function changes only that function's markup.
+
+import { createLocator } from '../emit/changes/list.ts';
+import { renderHtml } from '../emit/render.ts';
+import { escapeHtml } from '../emit/runbook/inline.ts';
+import { buildPolicy, convertPage } from '../emit/runbook/page.ts';
+import type { Templates } from '../emit/templates.ts';
+import { memoize } from '../text/memoize.ts';
+import { locateSections } from './sections.ts';
+import type { CodePart, PartCode, Piece } from './subjects.ts';
+
+/** The pane of code that a link opens: a main section, the runtime, or some of a subject's functions. */
+interface Panel {
+  readonly title: string;
+  /** The introduction of the subject that the code belongs to, if any. */
+  readonly introduction: string;
+  readonly pieces: readonly Piece[];
+}
+
+/** `scripts` has the text of every script that the Markdown links to. */
+export function emitAuditHtml(
+  title: string,
+  markdown: string,
+  scripts: ReadonlyMap<string, string>,
+  parts: readonly PartCode[],
+  templates: Templates,
+): string {
+  const panels = listPanels(parts);
+  const shared = new Set(panels.flatMap(({ pieces }) => pieces.map(({ name }) => name)));
+  const mainSections = new Map<string, Piece>();
+  const targets = new Set<string>();
+  const readScript = memoize((path) => {
+    const text = scripts.get(path) ?? '';
+    return { main: locateSections(text).main, locate: createLocator(text) };
+  });
+
+  /** Turns a link to a script, a function or a line of a function into a link to that code on the page. */
+  function linkToCode(link: string, path: string, name = '', line = '1'): string {
+    if (!scripts.has(path)) return link;
+    const { main, locate } = readScript(path);
+    const lineInMain = name === '' ? 1 : locate(`${name}:${line}`) - main.firstLine + 1;
+    const isInMain = lineInMain >= 1 && lineInMain <= main.lastLine - main.firstLine + 1;
+    if (isInMain) mainSections.set(path, { ...main, path, name: path });
+    const id = isInMain ? getLineId(path, lineInMain) : getLineId(name, Number(line));
+    targets.add(id);
+    return `<a href="#${id}">`;
+  }
+
+  const scriptLink = /<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu;
+  // Converting the links fills `mainSections` and `targets`, so it comes before the panels.
+  const audit = { html: convertPage(markdown).replace(scriptLink, linkToCode) };
+  const mainPanels = [...mainSections].map(([path, piece]) => ({
+    title: `Main section of ${path}`,
+    introduction: '',
+    pieces: [piece],
+  }));
+  const style = `${templates.runbookStyle}${templates.reviewStyle}`;
+  return renderHtml(templates.auditPage, {
+    title,
+    style,
+    policy: buildPolicy(style),
+    audit,
+    panels: [...mainPanels, ...panels].map(({ title, introduction, pieces }) => ({
+      title,
+      introduction,
+      pieces: pieces.map((piece, index) => ({
+        id: getLineId(piece.name, 1),
+        heading: piece.file === pieces[index - 1]?.file ? '' : piece.file,
+        code: { html: formatCode(piece, shared, targets) },
+      })),
+    })),
+  });
+}
+
+function listPanels(parts: readonly PartCode[]): Panel[] {
+  const list = ({ unheaded, subjects }: CodePart, scope: string) => [
+    ...unheaded.map((piece) => ({ title: `The ${piece.name}`, introduction: '', pieces: [piece] })),
+    ...subjects.map(({ number, title, introduction, functions }) => ({
+      title: `${number}. ${title}: ${scope}`,
+      introduction,
+      pieces: functions,
+    })),
+  ];
+  return parts.flatMap(({ part: { title }, usual, rest }) => [
+    ...list(usual, `${title.toLowerCase()}, on the usual path`),
+    ...list(rest, `${title.toLowerCase()}${usual.lines > 0 ? ', on other paths' : ''}`),
+  ]);
+}
+
+/** The leading underscore keeps the id of a function from colliding with that of a heading. */
+function getLineId(name: string, line: number): string {
+  return line === 1 ? `_${name}` : `_${name}-${line}`;
+}
+
+/** Splits a line of bash into a list that alternates between escaped text and words that may be function calls. */
+const splitCode = memoize((line) => {
+  const parts = [''];
+  // Quoted text and comments are matched only so that their words are skipped.
+  for (const part of line.split(/((?<![\w$'"{-])[a-z]\w+(?![\w='"-])|'[^']*'|(?<!\S)#.*)/u)) {
+    if (/^\w+$/u.test(part)) parts.push(part, '');
+    else parts.push(`${parts.pop()}${escapeHtml(part)}`);
+  }
+  return parts;
+});
+
+/** Marks the lines that are linked to, and links each call to its function. The style sheet numbers the lines. */
+function formatCode(
+  { name, text }: Piece,
+  shared: ReadonlySet<string>,
+  targets: ReadonlySet<string>,
+) {
+  const linkCall = (word: string) =>
+    word !== name && word !== 'runtime' && shared.has(word)
+      ? `<a href="#${getLineId(word, 1)}">${word}</a>`
+      : word;
+  const formatLine = (line: string, index: number) => {
+    const html = splitCode(line)
+      .map((part, at) => (at % 2 === 0 ? part : linkCall(part)))
+      .join('');
+    const id = getLineId(name, index + 1);
+    return index > 0 && targets.has(id)
+      ? `<mark id="${id}">${html}</mark>`
+      : `<span>${html}</span>`;
+  };
+  return text.trimEnd().split('\n').map(formatLine).join('\n');
+}

@@ -1,0 +1,203 @@
+// The values that audit.md.hbs reads.
+
+import { readChangeList } from '../emit/changes/list.ts';
+import { code } from '../emit/runbook/inline.ts';
+import { toAnchor } from '../emit/runbook/markdown.ts';
+import type { ScriptEmitter } from '../emit/scripts/script.ts';
+import { buildPlanView } from '../emit/scripts/view.ts';
+import type { Plan, Role, Script } from '../plan/ir.ts';
+import { getJobName } from '../plan/jobs.ts';
+import { pluralize } from '../text/pluralize.ts';
+import { listChecks } from './checks.ts';
+import { identify, mergeChanges } from './part-changes.ts';
+import { indexFunctions } from './paths.ts';
+import { getPartOf, type ReviewPart } from './review-parts.ts';
+import { locateSections, sumLines } from './sections.ts';
+import { describeStep, listSteps } from './steps.ts';
+import type { CodePart, PartCode, Piece } from './subjects.ts';
+import {
+  abbreviateList,
+  type ChangeSummary,
+  type Example,
+  groupByCondition,
+  type SummaryChange,
+} from './summary.ts';
+
+type PlanExample = Example & Script;
+
+interface Review {
+  readonly plan: Plan;
+  readonly emitter: ScriptEmitter;
+  readonly summary: ChangeSummary;
+  readonly examples: readonly PlanExample[];
+  /** The text of each example, by path. */
+  readonly scripts: ReadonlyMap<string, string>;
+  readonly parts: readonly PartCode[];
+}
+
+type ListedChange = SummaryChange & { readonly path: string };
+
+export function buildAuditView(review: Review) {
+  const total = (share: 'usual' | 'rest') =>
+    formatCount(review.parts.reduce((sum, part) => sum + part[share].lines, 0));
+  const findPath = (role: Role) =>
+    review.examples.find((example) => example.role === role)?.path ?? '';
+  const paths = {
+    check: findPath('check'),
+    prepare: findPath('prepare'),
+    restore: findPath('restore'),
+    rewrite: findPath('rewrite'),
+    start: findPath('start'),
+    reattach: findPath('reattach'),
+    promote: findPath('promote'),
+  };
+  const planView = buildPlanView(review.plan);
+  return {
+    ...planView,
+    paths,
+    gates: planView.swarm && planView.hasReturningServers,
+    usualTotal: total('usual'),
+    otherTotal: total('rest'),
+    parts: listPartsWithCode(review).map((part) => ({
+      ...describePart(part.part, review),
+      ...describeCode(part),
+    })),
+  };
+}
+
+function listPartsWithCode({ parts }: Review): readonly PartCode[] {
+  return parts.filter(({ rest, usual }) => rest.lines + usual.lines > 0);
+}
+
+function describePart(part: ReviewPart, review: Review) {
+  const isHere = ({ path }: { readonly path: string }) => getPartOf(path) === part.name;
+  const examples = review.examples.filter(isHere);
+  const usualScripts = review.summary.usual.filter(isHere);
+  const usual = usualScripts.flatMap(({ path, changes }) =>
+    changes.map((change) => ({ ...change, path })),
+  );
+  const listed = new Set(usual.map(identify));
+  const other = mergeChanges(
+    examples
+      .flatMap(({ path }) =>
+        (readChangeList(review.scripts.get(path) ?? '') ?? []).map((each) => ({ ...each, path })),
+      )
+      .filter((change) => !listed.has(identify(change))),
+  );
+  return {
+    ...part,
+    anchor: toAnchor(part.title),
+    isQuorum: part.name === 'quorum',
+    isVerification: part.name === 'verification',
+    isPromotion: part.name === 'promotion',
+    isRepair: part.name === 'repair',
+    isHosts: part.name === 'hosts',
+    isNodes: part.name === 'nodes',
+    isRollback: part.name === 'rollback',
+    isBackups: part.name === 'backups',
+    lists: [
+      ...usualScripts.map(({ path, similar }) => ({
+        path,
+        similar: abbreviateList(similar),
+        groups: describeChanges(usual.filter((change) => change.path === path)),
+      })),
+      ...(other.length === 0 ? [] : [{ path: '', similar: '', groups: describeChanges(other) }]),
+    ],
+    hasUsualScripts: usualScripts.length > 0,
+    checks: describeChecks(examples, review),
+    walkthroughs: describeSteps(
+      examples.filter(({ isUsual }) => isUsual),
+      review,
+    ),
+  };
+}
+
+function describeChanges(changes: readonly ListedChange[]) {
+  return groupByCondition(changes).map(({ condition, changes: group }) => ({
+    condition: condition === '' ? null : [condition],
+    changes: group.map((change) => ({
+      ...linkToChange(change),
+      note: change.note === '' ? null : [change.note],
+      isIrreversible: change.isIrreversible,
+    })),
+  }));
+}
+
+function linkToChange({ path, place, command }: Pick<ListedChange, 'path' | 'place' | 'command'>) {
+  return { command: [code(command)], link: `${path}#${place.replace(':', '-')}` };
+}
+
+/** Lists each preflight check once, and names the scripts that run it unless all of them do. */
+function describeChecks(examples: readonly PlanExample[], { scripts }: Review) {
+  const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
+  for (const { path, role } of examples) {
+    const functions = indexFunctions(locateSections(scripts.get(path) ?? ''));
+    for (const { name, requirement } of listChecks(functions)) {
+      const check = checks.get(requirement || name) ?? {
+        link: `${path}#${name}`,
+        users: new Set(),
+      };
+      check.users.add(getJobName(role));
+      checks.set(requirement || name, check);
+    }
+  }
+  return [...checks].map(([requirement, { link, users }]) => ({
+    requirement: [requirement],
+    link,
+    users: users.size === examples.length ? '' : [...users].join(', '),
+  }));
+}
+
+function describeSteps(examples: readonly PlanExample[], { emitter, scripts }: Review) {
+  return examples.map((example) => ({
+    path: example.path,
+    steps: listSteps(scripts.get(example.path) ?? '', emitter.getConstants(example)).map(
+      describeStep,
+    ),
+  }));
+}
+
+function formatCount(lines: number): string {
+  return String(lines).replace(/\B(?=(?:\d{3})+$)/gu, ',');
+}
+
+function describeCode({ usual, rest, borrowsFrom }: PartCode) {
+  const describePortion = (code: CodePart, caption: string) =>
+    code.lines === 0 ? [] : { caption, kinds: describeKinds(code), items: describeFunctions(code) };
+  return {
+    usualLines: formatCount(usual.lines),
+    otherLines: formatCount(rest.lines),
+    borrowsFrom: borrowsFrom.map(({ title }) => ({ title, anchor: toAnchor(title) })),
+    portions: [
+      describePortion(usual, 'In the usual recovery:'),
+      describePortion(rest, usual.lines > 0 ? 'Outside the usual recovery:' : ''),
+    ].flat(),
+  };
+}
+
+function describeKinds({ kinds }: CodePart) {
+  return kinds.map(({ paths: [path = '', ...others], title, own }) => ({
+    path,
+    title: [title],
+    others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
+    lines: sumLines([own]),
+  }));
+}
+
+function describeFunctions({ unheaded, subjects }: CodePart) {
+  const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
+  return [
+    ...unheaded.map((piece) => ({
+      title: `The ${piece.name}`,
+      link: linkTo(piece),
+      lines: sumLines([piece]),
+      fingerprint: '',
+    })),
+    ...subjects.map(({ number, title, functions, lines, fingerprint }) => ({
+      title: `${number}. ${title}`,
+      link: linkTo(functions[0]),
+      lines,
+      fingerprint,
+    })),
+  ];
+}

@@ -1,0 +1,44 @@
+// Finds the preflight checks of a script. The review describes each with the sentence "Requires that ..." from its
+// comment.
+
+import type { Functions } from '../emit/usual-path.ts';
+import { listCommands } from './paths.ts';
+
+interface Check {
+  /** The name of the function that performs the check. */
+  readonly name: string;
+  /** What follows "Requires that" in its comment. Empty if the comment has no such sentence. */
+  readonly requirement: string;
+}
+
+/**
+ * Lists the functions that `preflight` calls and that can stop the script, including `preflight` itself if it calls
+ * `die`.
+ */
+export function listChecks(functions: Functions): readonly Check[] {
+  const called = listCommands('preflight', functions).map(({ program }) =>
+    program === 'die' ? 'preflight' : program,
+  );
+  return [...new Set(called)]
+    .map((name) => ({ name, requirement: readRequirement(functions.get(name) ?? '') }))
+    .filter(({ name, requirement }) => requirement !== '' || canRefuse(name, functions));
+}
+
+/**
+ * Whether a function can refuse to continue. Exit status 75 does not count, because it only means that a read has
+ * failed, which is not a requirement that a reviewer needs to know.
+ */
+function canRefuse(name: string, functions: Functions): boolean {
+  return (
+    name.startsWith('require_') ||
+    listCommands(name, functions).some(
+      ({ program, operands: [status] }) =>
+        program.startsWith('require_') || (program === 'die' && status?.text !== '75'),
+    )
+  );
+}
+
+function readRequirement(code: string): string {
+  const comment = /^(?:#.*\n)*/u.exec(code)?.[0].replace(/^# ?/gmu, '').replaceAll('\n', ' ');
+  return /^Requires that (.*?)\. /u.exec(comment ?? '')?.[1] ?? '';
+}

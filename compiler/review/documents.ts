@@ -1,0 +1,51 @@
+// Emits the cluster's review, which a colleague signs, and the audit of the code, each as Markdown and as HTML.
+
+import { render, renderHtml } from '../emit/render.ts';
+import { buildPolicy, convertPage } from '../emit/runbook/page.ts';
+import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
+import type { Templates } from '../emit/templates.ts';
+import type { Plan } from '../plan/ir.ts';
+import { emitAuditHtml } from './audit-html.ts';
+import { buildAuditView } from './audit-view.ts';
+import { buildClusterView } from './cluster-view.ts';
+import type { ScriptKind } from './reading-list.ts';
+import { describeParts } from './review-parts.ts';
+import { arrangeByPart } from './subjects.ts';
+import { selectExamples, summarizeChanges } from './summary.ts';
+
+export function emitReviewDocuments(
+  plan: Plan,
+  kinds: readonly ScriptKind[],
+  templates: Templates,
+): readonly EmittedFile[] {
+  const title = describeScope(plan);
+  const emitter = createScriptEmitter(plan, templates);
+  const examples = selectExamples(plan);
+  const scripts = new Map(kinds.map(({ paths: [path = ''], text }) => [path, text]));
+  for (const example of examples) {
+    if (!scripts.has(example.path)) scripts.set(example.path, emitter.emit(example).text);
+  }
+  const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
+  const parts = arrangeByPart(kinds, summary, describeParts(plan));
+  const review = render(templates.review, { ...buildClusterView(plan), title });
+  const audit = render(templates.audit, {
+    ...buildAuditView({ plan, emitter, summary, examples, scripts, parts }),
+    title,
+  });
+  const style = `${templates.runbookStyle}${templates.reviewStyle}`;
+  return Object.entries({
+    'REVIEW.md': review,
+    'REVIEW.html': renderHtml(templates.reviewPage, {
+      title,
+      style,
+      policy: buildPolicy(style),
+      body: { html: convertPage(review) },
+    }),
+    'AUDIT.md': audit,
+    'AUDIT.html': emitAuditHtml(title, audit, scripts, parts, templates),
+  }).map(([path, text]) => ({ path, mode: 0o644, text }));
+}
+
+function describeScope({ cluster, recovery }: Plan): string {
+  return `cluster ${cluster.name}, for ${recovery.host === null ? 'every recovery host' : `a recovery on ${recovery.host}`}`;
+}

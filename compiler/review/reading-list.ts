@@ -1,0 +1,75 @@
+// Reduces a bundle to what a reviewer must read: one script of each kind, and each function once.
+
+import { readSubjectHeading } from '../emit/headings.ts';
+import { runtimeName, splitScript, stripValues, summarizeScript } from '../emit/parts.ts';
+import { sha256 } from '../io/sha256.ts';
+import { countLines, locateSections, sumLines } from './sections.ts';
+
+/** Scripts that differ only in values such as host ids, addresses and paths. */
+export interface ScriptKind {
+  readonly paths: string[];
+  /** The title and the text of the first script. */
+  readonly title: string;
+  readonly text: string;
+}
+
+/** A function or the runtime, with the scripts that contain it. */
+export interface SharedCode {
+  readonly name: string;
+  readonly digest: string;
+  readonly lines: number;
+  /**
+   * The function's module, such as `promotion`. Empty for the runtime, and for a function that is not from the library.
+   */
+  readonly subject: string;
+  readonly scripts: string[];
+}
+
+export type ReadingList = ReturnType<typeof createReadingList>;
+
+/** Takes scripts one at a time, because a large bundle may not fit in memory. */
+export function createReadingList() {
+  const kinds = new Map<string, ScriptKind>();
+  const shared = new Map<string, SharedCode>();
+  return {
+    kinds: () => [...kinds.values()],
+    shared: () => [...shared.values()],
+    add(path: string, text: string): void {
+      const { main, functions, runtime } = splitScript(text);
+      const shape = stripValues(main);
+      const kind = kinds.get(shape) ?? {
+        paths: [],
+        title: summarizeScript(text).title,
+        text,
+      };
+      kinds.set(shape, kind);
+      kind.paths.push(path);
+      for (const { name, text: code, subject } of [
+        ...functions,
+        { name: runtimeName, text: runtime, subject: '' },
+      ]) {
+        const known = shared.get(code);
+        known?.scripts.push(path);
+        if (known !== undefined || code === '') continue;
+        shared.set(code, {
+          name,
+          digest: sha256(code),
+          lines: countLines(code),
+          subject: readSubjectHeading(subject).name,
+          scripts: [path],
+        });
+      }
+    },
+  };
+}
+
+/** The lines to read in each kind of script, counting a function where it first appears. */
+export function planReading(kinds: readonly ScriptKind[]) {
+  const read = new Set<string>();
+  return kinds.map(({ paths, text }) => {
+    const { main, functions: all } = locateSections(text);
+    const functions = all.filter((section) => !read.has(section.text));
+    for (const section of functions) read.add(section.text);
+    return { paths, lines: sumLines([main, ...functions]) };
+  });
+}

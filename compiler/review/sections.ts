@@ -1,0 +1,56 @@
+// Finds the lines of a script's main section and of each of its functions.
+
+import { getGeneratedSection, type ScriptFunction, splitScript } from '../emit/parts.ts';
+
+export interface Section extends ScriptFunction {
+  readonly firstLine: number;
+  readonly lastLine: number;
+}
+
+export interface Sections {
+  readonly main: Section;
+  /** The shared functions, and last the runtime if the script has one. */
+  readonly functions: readonly Section[];
+}
+
+export function locateSections(script: string): Sections {
+  let [offset, line] = [0, 1];
+  /** Sections are located in order, so that the script is scanned only once. */
+  const locate = ({
+    name,
+    text,
+    subject = '',
+    file = '',
+  }: Pick<Section, 'name' | 'text'> & Partial<Section>): Section => {
+    const start = script.indexOf(text, offset);
+    line += countLines(`${script.slice(offset, start)}.`) - 1;
+    offset = start;
+    return { name, text, subject, file, firstLine: line, lastLine: line + countLines(text) - 1 };
+  };
+  const generated = getGeneratedSection(script);
+  const { functions, runtime } = splitScript(script);
+  return {
+    main: locate({ name: 'main section', text: getMainCode(script) }),
+    functions: [
+      ...functions.filter(({ text }) => !generated.includes(text)),
+      ...(runtime === '' ? [] : [{ name: 'runtime', text: runtime }]),
+    ].map(locate),
+  };
+}
+
+/** The code that is a script's own: without its header and constants, which only repeat the inventory. */
+function getMainCode(script: string): string {
+  const generated = getGeneratedSection(script);
+  const start = generated.search(/^# ---- main|(?<=\n\n)(?:#.*\n)*\w+\(\) /mu);
+  return generated.slice(Math.max(0, start)).trimEnd();
+}
+
+export function countLines(text: string): number {
+  let count = text.endsWith('\n') ? 0 : 1;
+  for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
+  return count;
+}
+
+export function sumLines(sections: readonly Section[]): number {
+  return sections.reduce((sum, { text }) => sum + countLines(text), 0);
+}

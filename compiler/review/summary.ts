@@ -1,0 +1,133 @@
+// Arranges the changes of a plan for a reviewer: the usual recovery first, and rarer paths after it.
+
+import { type Change, isRare, readChangeList } from '../emit/changes/list.ts';
+import { summarizeScript } from '../emit/parts.ts';
+import { buildPlanView } from '../emit/scripts/view.ts';
+import type { Plan, Role, Script } from '../plan/ir.ts';
+import { getScriptPath, jobs, roles } from '../plan/jobs.ts';
+import { getFirstRecoveryHost, listCommands } from '../plan/steps.ts';
+
+export interface SummaryChange extends Omit<Change, 'step' | 'conditions'> {
+  /** Empty if there is none. */
+  readonly condition: string;
+}
+
+export interface ScriptChanges {
+  readonly path: string;
+  readonly title: string;
+  /** The hosts for which the plan has another script like this one. */
+  readonly similar: readonly string[];
+  readonly changes: readonly SummaryChange[];
+}
+
+export interface ChangeSummary {
+  readonly usual: readonly ScriptChanges[];
+  /** What the same scripts change in unusual situations. */
+  readonly rare: readonly ScriptChanges[];
+  /** The scripts that are run only if needed, before an incident, or to roll back. */
+  readonly other: readonly ScriptChanges[];
+}
+
+/** The first of several scripts that differ only in their host. The review shows it in place of the others. */
+export interface Example extends Pick<ScriptChanges, 'path' | 'similar'> {
+  /** Whether the expected recovery runs it. */
+  readonly isUsual: boolean;
+}
+
+/** Picks one script of each job, preferably the first that the expected recovery runs. `isPresent` selects among the hosts. */
+export function selectExamples(
+  plan: Plan,
+  isPresent = (_host: string) => true,
+): readonly (Example & Script)[] {
+  const first = getFirstRecoveryHost(plan);
+  const { restoresBackup, totalLoss } = buildPlanView(plan);
+  // The phases start these scripts, so they are not steps of the plan.
+  const started: readonly Role[] = [
+    'check',
+    ...(restoresBackup ? (['from-backup'] as const) : []),
+    ...(totalLoss ? (['new-swarm'] as const) : []),
+  ];
+  const expected = new Set([
+    ...listCommands(plan).flatMap(({ when, path }) => (when === 'always' ? path : [])),
+    ...started.map((role) => getScriptPath(role, first)),
+  ]);
+  return roles.flatMap((role) => {
+    const all = plan.scripts.filter(
+      (script) => script.role === role && (script.host === null || isPresent(script.host)),
+    );
+    // The recovery host does not rejoin, and no other server restores quorum.
+    const isLikely = ({ host }: Script) =>
+      (host === first) === (jobs[role].runsOn === 'recovery host');
+    const script = all.find(({ path }) => expected.has(path)) ?? all.find(isLikely) ?? all[0];
+    if (script === undefined) return [];
+    const similar = all.flatMap((other) => (other === script ? [] : (other.host ?? [])));
+    return { ...script, similar, isUsual: expected.has(script.path) };
+  });
+}
+
+/**
+ * Sorts the declared changes of the example scripts. Skips a script that cannot be read, or that has no list of
+ * changes.
+ */
+export function summarizeChanges(
+  examples: readonly Example[],
+  readScript: (path: string) => string | null,
+): ChangeSummary {
+  const scripts = examples.flatMap(({ path, isUsual, similar }) => {
+    const text = readScript(path) ?? '';
+    const listed = readChangeList(text);
+    if (listed === undefined) return [];
+    const usual = listed.filter((change) => !isRare(change));
+    // A change that the usual path makes too is not listed again among the rare ones.
+    const rare = listed.filter(
+      (change) =>
+        !usual.some(({ command, line }) => command === change.command && line === change.line),
+    );
+    const describe = (changes: readonly Change[]): ScriptChanges => {
+      return { path, title: summarizeScript(text).title, similar, changes: simplify(changes) };
+    };
+    return {
+      isUsual,
+      usual: describe(usual),
+      rare: describe(rare),
+      all: describe([...usual, ...rare]),
+    };
+  });
+  const expected = scripts.filter(({ isUsual }) => isUsual);
+  return {
+    usual: expected.map(({ usual }) => usual),
+    rare: expected.map(({ rare }) => rare).filter(({ changes }) => changes.length > 0),
+    other: scripts.filter(({ isUsual }) => !isUsual).map(({ all }) => all),
+  };
+}
+
+/** Joins the conditions of each change, and lists a repeated change once. */
+function simplify(changes: readonly Change[]): readonly SummaryChange[] {
+  const distinct = new Map<string, SummaryChange>();
+  for (const { step, conditions, ...change } of changes) {
+    const texts = new Set([...step.conditions, ...conditions].map(({ text }) => text));
+    const condition = [...texts].join(', and ');
+    const key = JSON.stringify([change.command, change.note, condition]);
+    if (!distinct.has(key)) distinct.set(key, { ...change, condition });
+  }
+  return [...distinct.values()];
+}
+
+/** Groups consecutive changes that have the same condition. */
+export function groupByCondition<Item extends Pick<SummaryChange, 'condition'>>(
+  changes: readonly Item[],
+) {
+  const groups: { readonly condition: string; readonly changes: Item[] }[] = [];
+  for (const change of changes) {
+    const last = groups.at(-1);
+    if (last?.condition === change.condition) last.changes.push(change);
+    else groups.push({ condition: change.condition, changes: [change] });
+  }
+  return groups;
+}
+
+/** Returns text such as `host-2, host-3, host-4 and 6 more`. */
+export function abbreviateList(items: readonly string[]): string {
+  const more = items.length > 3 ? ` and ${items.length - 3} more` : '';
+  return `${items.slice(0, 3).join(', ')}${more}`;
+}

@@ -1,0 +1,5610 @@
+#!/usr/bin/env bash
+# check.sh: verify that quorum is lost, and plan its restoration on this server
+#
+# Cluster acme. Run as root on the recovery host.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
+#
+# Observes this host and the others once, and shows the restore plan: what is restored, and what happens to each host and
+# database node. It changes nothing. Phase 1 runs it.
+#
+# Options:
+#   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
+#   --from FILE   restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data
+#   --identity FILE   the age private key for an encrypted backup
+#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good
+#   --no-partition   confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them
+#   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
+#   --also HOST,HOST   other hosts that are permanently lost
+#   --retire HOST,HOST   no machine will replace these hosts
+#   --json   print the restore plan as JSON, and all other output on standard error
+#   --skip-forecast   do not predict what happens to each database node
+#   --skip-snapshot   do not verify the snapshot in a large backup, which phase 1 then does as it extracts it
+#   --host HOST   which host this is, if it has moved or several run on this machine
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
+#   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
+#
+# Changes, by step. This script writes only to its scratch directory, which is in memory. plan compile verifies that.
+#   none
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+# ---- values
+readonly SCRIPT='check.sh'
+readonly JOB='check'
+readonly NEXT='continue with bash recover.sh'
+readonly CLUSTER='acme'
+readonly RUN_DIGEST='06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
+readonly -a RECOVERY_HOSTS=('host-1')
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly DOCKER_SOCKET='/var/run/docker.sock'
+readonly STACK='control-plane'
+readonly STACK_FILE=''
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_JOIN='600'
+readonly DEADLINE_TRANSFER='3600'
+readonly -a API_TLS=()
+readonly -a BUNDLED_TOOLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
+readonly DESTROYED_HOSTS=''
+readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
+declare -A ADDRESSES_OF=(
+  ['host-1']='192.168.104.1'
+  ['host-2']='192.168.104.2'
+  ['host-3']='192.168.104.3'
+)
+declare -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -A DATA_DIR_OF=(
+  ['host-1']='/data/pgedge/control-plane'
+  ['host-2']='/data/pgedge/control-plane'
+  ['host-3']='/data/pgedge/control-plane'
+)
+readonly -A MACHINE_ID_OF=()
+readonly -A OPTION_SYNTAX=(
+  ['--fenced']='HOST,HOST'
+  ['--from']='FILE'
+  ['--identity']='FILE'
+  ['--allow-upgrade']=''
+  ['--no-partition']=''
+  ['--hold-promotions']=''
+  ['--also']='HOST,HOST'
+  ['--retire']='HOST,HOST'
+  ['--json']=''
+  ['--skip-forecast']=''
+  ['--skip-snapshot']=''
+  ['--host']='HOST'
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--wait-factor']='FACTOR'
+  ['--verbose']=''
+)
+readonly -a PLAN_FLAGS=('--from' '--allow-upgrade' '--no-partition' '--hold-promotions' '--also' '--retire')
+
+# ---- main: the preflight checks, then the steps.
+
+select_hosts() {
+  select_local_server
+  require_possible_recovery_host "${HOST}"
+}
+
+preflight() {
+  require_expected_host_and_tools
+  require_working_disk_and_clock revival
+  require_quick_name_lookup "${ADDRESS}"
+  select_recovery_dir_for_phase_1
+  require_no_unfinished_recovery
+  select_restore_source 'local' '' ''
+  require_valid_fenced_option "${BACKUP_VOTERS}"
+  require_recoverable_host "${CREDENTIALS_DIR}"
+  survey_servers "${SERVERS[*]}"
+  OWN_STATE="${STATE_OF["${HOST}"]}"
+  note_evidence_of_partition
+  require_quorum_lost "${SOURCE}"
+  require_usable_restore_source
+  assess_swarm
+  require_unchanged_host_name
+}
+
+present_plan() {
+  local plan="${SCRATCH}/checked.json" orchestrator facts
+  orchestrator=$(describe_swarm)
+  facts=$(describe_facts if-needed "${orchestrator}")
+  derive_restore_plan <<<"${facts}" >"${plan}"
+  report_reason_to_hold "${plan}"
+  if ! is_run_by_recover_sh && [[ -z "${OPTIONS['--skip-forecast']:-}" ]]; then show_restore_plan "${plan}"; fi
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then cat -- "${plan}"; fi
+  if ! is_step_of_another_script; then info "Nothing has been changed. Next: ${NEXT}"; fi
+}
+
+show_restore_plan() {
+  local plan="$1"
+  local irreversible
+  irreversible=$(describe_irreversible_restore_effects "${plan}")
+  printf '\nWhat happens:\n'
+  list_restore_effects "${plan}" | jq_format_consequences -Rnr --argjson all true
+  printf '\nCannot be undone: %s\n' "${irreversible}"
+} >&3
+
+# ---- functions
+
+# #### Checks ##########################################################################################################
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ADDRESS, API_URL, CLIENT_URL, DATA_DIR, DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER,
+#   HOST, MACHINE_ID, OTHER_SERVERS, PEER_URL, PLAN, PREPARE_SCRIPT, RECOVERY_API, RECOVERY_ETCD, RECOVERY_HOST,
+#   RECOVERY_MANAGER, REJOIN_ADVICE, SERVICE, STACK_PATH, STACK_SERVICE
+# State in plan-recovery/, on disk or in etcd: backup, machine-id, stack.yaml
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_expected_host_and_tools() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_interface_with_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(print_nat_advice "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin_nat
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+require_own_address() {
+  local address="${OPTIONS[--address]}" translation
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! is_own_address "${address}"; then
+    translation=$(print_nat_advice "${address}")
+    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
+  fi
+}
+
+# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
+# several hosts run on this machine, --host chooses one.
+identify_local_host() {
+  local matches translation
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    look_up_host "${ADDRESSES_OF["${HOSTS[0]}"]%% *}" >/dev/null # the cause may be that no name server answers
+    translation=$(print_nat_advice ADDRESS)
+    die 78 'this machine has an address that matches no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
+}
+
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  if [[ ! -r /etc/machine-id ]]; then return 0; fi
+  actual=$(</etc/machine-id)
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
+
+# Prints the hosts whose address belongs to this machine. Names are resolved in parallel, because DNS may be down too.
+get_hosts_by_address() {
+  local own
+  # Debian resolves a machine's own name to 127.0.1.1.
+  own=$(
+    list_nat_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
+  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
+}
+
+print_host_if_at_addresses() {
+  local addresses="$1" host="$2"
+  local ip_addresses
+  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
+# killing the container is then enough, because nothing restarts it.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
+
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+require_service_matches_inventory() {
+  local container service
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_matches_inventory "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+require_container_matches_inventory() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_data_dir_matches_inventory "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
+}
+
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_data_dir_matches_inventory() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+require_ports_match_inventory() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_mount_covering_data_dir() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin_nat() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/power-cut.sh
+
+# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
+# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
+# init --force-new-cluster", which renews an expired certificate.
+require_working_disk_and_clock() {
+  local purpose="${1:-}"
+  local docker_root='' certificate
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_in_cert_validity "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
+can_renew_expired_swarm_cert() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
+# Swarm would not start the service here. Takes the output of "docker service inspect".
+require_placement_matches_host() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_hostname_constraints_met "${constraints}"
+}
+
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# == power-cut.sh
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
+
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+require_clock_in_cert_validity() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if ! is_certificate "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
+require_enough_virtual_memory() {
+  local limit
+  limit=$(ulimit -v)
+  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
+    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
+      'run ulimit -v unlimited as root, then run this script again in that shell'
+  fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
+
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+#
+# Sets: LOST_HOST_ACTION_OF, PLAN, RUN_DIR
+# State in $RUN_DIR: before, fates, id, restore-plan.json
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+select_latest_recovery_dir() {
+  local directory latest=1
+  use_plan_id_of_current_recovery
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
+# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
+select_recovery_dir_for_phase_1() {
+  local state
+  select_latest_recovery_dir
+  require_no_partial_rollback
+  if is_phase_4_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
+  if is_recovery_in_state started finished && load_credentials "${DATA_DIR}"; then
+    state=$(probe_server "${HOST}")
+    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    if is_recovery_in_state started; then require_restored_cluster_down; fi
+    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
+  fi
+  if has_started_restored_cluster || is_recovery_abandoned; then select_next_recovery_dir; fi
+  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
+# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
+require_restored_cluster_down() {
+  local host
+  host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
+  if [[ -n "${host}" ]]; then
+    die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+      "run this script again in a minute. If ${SERVICE} stays down, check its log"
+  fi
+}
+
+# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
+# nothing.
+find_server_in_restored_cluster() {
+  local name="$1"
+  local serving host published
+  local other_cluster='authentication failed|user name is empty|certificate|no such file'
+  probe_etcd_servers "${OTHER_SERVERS[*]}"
+  serving=$(get_other_servers_in_state serving)
+  for host in ${serving}; do
+    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
+      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
+      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
+      # A host that has no credentials cannot ask at all.
+      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
+      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
+        'run this script again in a minute'
+    elif [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
+    fi
+  done
+}
+
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the gate
+# directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery is
+# needed.
+is_phase_4_interrupted() {
+  if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
+  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
+}
+
+has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+
+# Requires that no rollback was interrupted on this host.
+require_no_partial_rollback() {
+  if is_recovery_in_state rolling-back; then
+    die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
+  fi
+}
+
+# Requires that no other recovery is unfinished on this host.
+# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
+require_no_unfinished_recovery() {
+  local directory host command='bash recover.sh'
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_recovery_dir "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's rollback.sh"
+  done
+}
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+is_unfinished_recovery_dir() {
+  local directory="$1"
+  local state
+  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
+  state=$(get_recovery_state "${directory}") || abort
+  if [[ "${state}" == 'cleared' ]]; then
+    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
+    # rejoined if it has no etcd WAL, or is still configured as a client.
+    [[ ! -d etcd/member/wal ]] || {
+      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+    }
+  else
+    is_one_of "${state}" restored rolling-back
+  fi
+}
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+    echo finished
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
+    echo started
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    require_ca_certificate "${directory}"
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+require_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now and match their keys.
+require_valid_certificates() {
+  local directory="$1"
+  local name certified_key public_key fix
+  require_signed_certificate "${directory}" ca \
+    'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  for name in etcd-user etcd-server; do
+    fix=$(get_certificate_fix "${directory}" "${name}")
+    require_signed_certificate "${directory}" "${name}" "${fix}"
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
+    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # short of memory, openssl can succeed without output
+      die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
+    elif [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${fix}"
+    fi
+  done
+}
+
+# Says how to replace a bad certificate and its key. The advice is not to restore a backup, which is refused while the
+# cluster has quorum, and otherwise gives up this host's newer etcd data.
+get_certificate_fix() {
+  local directory="$1" name="$2"
+  local record="${DATA_DIR}/plan-recovery/backup" archive=''
+  if ! is_one_of "${directory}" certificates "${DATA_DIR}/certificates"; then
+    echo "use another backup archive of ${HOST}"
+    return
+  fi
+  if [[ -r "${record}" ]]; then archive=$(sed -n 's/^file //p' -- "${record}") || return; fi
+  if [[ -n "${archive}" ]]; then
+    echo "take the certificate and its key from the last backup, as root: tar -xf ${archive@Q} -C ${DATA_DIR@Q} --backup=numbered certificates/${name}.crt certificates/${name}.key"
+  else
+    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. Without one, run bash recover.sh on another server, and replace ${HOST}"
+  fi
+}
+
+# Requires that a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
+require_signed_certificate() {
+  local directory="$1" name="$2" fix="$3"
+  local verdict
+  verdict=$(get_openssl_output verify -check_ss_sig -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+  if [[ "${verdict}" == *': OK' ]]; then return 0; fi
+  require_working_openssl
+  require_clock_in_cert_validity "${directory}/${name}.crt" 'set the clock (timedatectl), then run this script again'
+  die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
+}
+
+# An openssl that cannot load its algorithms rejects every certificate. Making a throwaway key shows whether it can.
+require_working_openssl() {
+  local error
+  if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
+    die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
+      'correct its configuration (openssl.cnf), then run this script again'
+  fi
+}
+
+require_address_in_certificate() {
+  local directory="$1"
+  if ! is_certificate_valid_for "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or take the right certificate and key from a backup archive. If ${HOST} has moved, add --address ${ADDRESS}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, HAS_LEADER_OF, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
+#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
+probe_etcd_servers() {
+  local surveyed="$1" seconds="${2:-}"
+  local answers host state revision voters has_leader
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
+  while read -r host state revision voters has_leader; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    # shellcheck disable=SC2034  # only the check reads it
+    HAS_LEADER_OF["${host}"]="${has_leader}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in_state() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
+# request, with its own login, to look it up.
+load_etcd_key_prefix() {
+  KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, CREDENTIALS_DIR, FILE_REVISION, LOCAL_BACKUPS, SOURCE
+# State in $RUN_DIR: source
+
+# == source.sh
+
+# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
+# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
+# credentials are in a data directory or an opened backup.
+require_recoverable_host() {
+  local directory="${1:-${DATA_DIR}}"
+  require_enough_virtual_memory
+  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
+  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_valid_certificates "${directory}/certificates"
+  # Phase 3 signs a certificate for a new address.
+  if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
+  require_valid_api_certificates
+  require_movable_etcd_data
+  require_free_loopback_ports
+  require_service_matches_inventory "${directory}"
+}
+
+# Requires that this machine has the release of the Control Plane that wrote the opened backup.
+# Rarely: a backup is restored
+require_installed_version_of_backup() {
+  local version
+  if [[ ! -e "${SCRATCH}/backup/running.json" ]]; then return 0; fi
+  version=$(get_installed_version)
+  require_version_of_backup 'this machine' "${version}"
+}
+
+# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
+# attempt restores the same.
+# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
+#   backup     BACKUP_FILE
+#   restored   nothing, because phase 2 has already put a snapshot in place
+select_restore_source() {
+  local planned_source="$1" planned_file="$2" planned_sha256="$3"
+  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
+  if is_original_etcd_moved_aside; then
+    SOURCE='restored'
+    require_unchanged_restore_source
+    require_restored_data_unused
+  elif is_own_data_requested; then
+    SOURCE='local'
+  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
+    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
+  elif has_marker_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
+    warn "${planned_file} is ignored, because its file system does not respond"
+  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
+    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    require_checksum "${planned_file}" "${planned_sha256}"
+  elif ! has_generated_config .; then
+    require_no_running_server
+    die_listing_available_backups "${DATA_DIR} holds no Control Plane data"
+  fi
+  # Rarely: a backup is restored
+  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+}
+
+# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
+# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
+require_no_running_server() {
+  local host listening
+  local -a peer_urls=()
+  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+  listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
+      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
+        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
+    fi
+  done
+}
+
+# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
+# then lost again, this host's data is newer than the snapshot that the inventory names.
+has_been_restored() {
+  local directory stage
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
+    stage=$(get_recovery_stage "${directory}") || abort # the stage, unlike the state, ignores later recoveries
+    if is_one_of "${stage}" started finished; then return 0; fi
+  done
+  return 1
+}
+
+require_unchanged_restore_source() {
+  local restored
+  restored=$(<"${RUN_DIR}/source")
+  if [[ "${restored}" == "${DATA_DIR}/etcd" ]] && is_own_data_requested; then return 0; fi
+  if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
+    die 78 "phase 2 has already restored ${restored}" \
+      'leave out --from to continue, or roll back with rollback.sh first'
+  fi
+}
+
+require_restored_data_unused() {
+  local state stop_command
+  state=$(get_service_state)
+  if [[ "${state}" != 'stopped' ]]; then
+    stop_command=$(get_stop_command)
+    die 78 "${SERVICE} was started before phase 4" "${stop_command}, then run this script again"
+  fi
+}
+
+require_checksum() {
+  local file="$1" expected="$2"
+  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  require_responding_file_system "${file}" "${fix}"
+  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
+  if [[ -z "${expected}" ]]; then return; fi
+  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
+  if [[ "${actual}" != "${expected}" ]]; then
+    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
+  fi
+}
+
+# Requires that the data to restore is intact and fits on the disk, that the Control Plane has the release that wrote
+# it, and that no server that answers has a higher revision. Unless a source was named, no backup here may have one.
+# Sets LOCAL_BACKUPS, and FILE_REVISION to the revision of the database file of a member that is not running.
+require_usable_restore_source() {
+  local own_revision
+  LOCAL_BACKUPS='' FILE_REVISION=''
+  if [[ "${SOURCE}" != 'restored' && "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
+    FILE_REVISION=$(get_intact_database_revision)
+  fi
+  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
+  if [[ "${SOURCE}" == 'backup' ]]; then
+    require_installed_version_of_backup
+    require_highest_revision "${BACKUP_REVISION}"
+    require_backup_voters_fenced
+    own_revision=$(get_own_revision)
+    if ((${own_revision:-0} > BACKUP_REVISION)); then
+      warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
+    fi
+  elif [[ "${SOURCE}" == 'local' ]]; then
+    require_local_data
+    LOCAL_BACKUPS=$(list_backups_by_revision)
+    # If the revision to restore is still unknown, phase 1 makes the comparisons before anything is stopped.
+    if [[ -n "${BACKUP_FILE}" ]]; then
+      own_revision=$(get_own_revision)
+      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_of_backup; fi
+    elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+      require_highest_revision "${REVISION_OF["${HOST}"]}"
+      if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
+    fi
+  fi
+}
+
+# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
+# read, for example because the data is damaged.
+get_own_revision() {
+  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
+}
+
+# Succeeds if --from names this host's etcd directory, which is how the operator insists on that data.
+is_own_data_requested() {
+  local path
+  if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
+  path=$(realpath --canonicalize-missing --no-symlinks -- "${OPTIONS[--from]}") || abort
+  [[ "${path}" == "${DATA_DIR}/etcd" ]]
+}
+
+# Like list_backups, but with the highest revision first. An old snapshot that was just copied here has a new date.
+list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
+
+# Exits because this host's etcd data cannot be used, and lists what could be restored instead.
+# Rarely: this host's data cannot be used
+die_listing_available_backups() {
+  local problem="$1"
+  local backups file_revision
+  backups=$(list_backups_by_revision)
+  file_revision=$(get_intact_database_revision)
+  die_offering_backups "${problem}" "${backups}" "${file_revision}"
+}
+
+# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(get_file_size "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
+}
+
+# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
+# backup is out of date. If it is the bundle, that member may still be running.
+require_backup_voters_fenced() {
+  local voter
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
+      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
+        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
+    fi
+  done
+}
+
+# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
+require_local_data() {
+  local fingerprint
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+    die_listing_available_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+  fi
+  require_free_space etcd 3 # a copy, the snapshot and the restored data
+}
+
+# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
+# another cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint facts
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
+  if ! is_certificate certificates/ca.crt; then return 0; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  facts=$(get_snapshot_metadata "${database}")
+  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
+}
+
+is_file_locked() {
+  local file="$1"
+  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
+  has_exit_status 3 || abort
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# Sets: ARCHIVE_DIR
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_file_system_responding() {
+  local path="$1"
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
+} >/dev/null 2>&1
+
+require_responding_file_system() {
+  local path="$1" fix="$2"
+  if ! is_file_system_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == fencing.sh
+# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
+
+# Requires that --fenced names only other servers.
+# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
+# A host whose IP address has changed is also accepted, because its old machine has to be fenced.
+require_valid_fenced_option() {
+  local backup_voters="$1"
+  local host fenced="${OPTIONS[--fenced]:-}"
+  for host in ${fenced//,/ }; do
+    if has_moved "${host}"; then continue; fi
+    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${backup_voters}"; then
+      die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
+require_no_etcd_at_old_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+is_certificate_valid_for() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(get_openssl_output x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+is_certificate_outdated() {
+  has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
+
+is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
+
+# Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
+# has it.
+find_file_locally_or_in_backup() {
+  local path="$1"
+  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
+  if ! is_rehearsing_as_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+    printf '%s\n' "${path}"
+  elif [[ -e "${archived}" ]]; then
+    printf '%s\n' "${archived}"
+  else
+    return 1
+  fi
+}
+
+require_file() {
+  local path="$1" user="$2"
+  if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
+  if is_rehearsing_as_new_machine; then
+    die 78 "the backup does not contain ${path}, which ${user} needs" \
+      'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
+  fi
+  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
+}
+
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+get_backup_metadata() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
+# scripts, and that would show only in phase 4, when the databases are already down.
+require_valid_api_certificates() {
+  local installed paths path file
+  if ! installed=$(list_tls_files); then
+    warn "could not list the TLS files of ${SERVICE}, so only those that the inventory or a backup names are checked"
+    installed=''
+  fi
+  paths=$(
+    printf '%s\n' "${API_TLS[@]}"
+    if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
+    printf '%s\n' "${installed}"
+  )
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    require_file "${path}" 'the API'
+    file=$(find_file_locally_or_in_backup "${path}")
+    if has_expired_certificate "${file}"; then
+      die 78 "the API certificate ${path} has expired" \
+        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
+    fi
+  done <<<"${paths}"
+  if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
+}
+
+# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
+# only some of them have.
+has_expired_certificate() {
+  local file="$1"
+  local count text
+  is_certificate "${file}" || return
+  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
+  text=$(openssl x509 -noout -text -in "${file}") || abort
+  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
+  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
+}
+
+# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
+# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
+# covers the former address and none covers the new one.
+require_api_cert_for_new_address() {
+  local paths="$1"
+  local path file outdated=''
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    file=$(find_file_locally_or_in_backup "${path}")
+    if is_certificate_valid_for "${file}" "${ADDRESS}"; then return 0; fi
+    if is_certificate_valid_for "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+  done <<<"${paths}"
+  if [[ -n "${outdated}" ]]; then
+    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
+      "install one that does as ${outdated}, then run this script again"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none. Unlike get_latest_container,
+# it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -c '.[0]'; fi
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  if [[ -z "${container}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  config=$(get_config_path "${container}") || return
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | extract_tls_paths_from_env || return
+    if [[ -n "${config}" ]]; then list_tls_files_in_config "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# == configured-files.sh
+# Finds the files that the Control Plane's settings name.
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file. A new machine may not have it yet.
+list_tls_files_in_config() {
+  local config="$1"
+  if [[ ! -e "${config}" ]]; then return 0; fi
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-server.sh
+
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  log_change "etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+require_free_loopback_ports() {
+  local taken
+  taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
+  if [[ -n "${taken}" ]]; then
+    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
+      'stop that process (ss -ltnp lists it), then run this script again'
+  fi
+}
+
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(get_file_size "${file}") || return
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
+assess_quorum_from_probes() {
+  local host result
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq_assess_survey -Rnr
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
+# as down here, so phase 1 must also have the operator confirm that they are off.
+# `source` is `local` if this host's own etcd data is to be restored.
+require_quorum_lost() {
+  local source="$1"
+  local service_state stop_command fix
+  require_no_leader
+
+  # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
+  # if its service really is stopped.
+  if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
+    service_state=$(get_service_state)
+    if [[ "${service_state}" != 'stopped' ]]; then
+      stop_command=$(get_stop_command)
+      die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
+        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
+    fi
+    # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
+    if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
+  fi
+
+  # Rarely: no server can report the voting members
+  if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
+
+  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
+  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
+
+  if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
+  fix=$(get_quorum_not_lost_advice)
+  require_no_majority "${fix}"
+  if has_marker_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+    inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
+  else
+    inform_once "Quorum lost: ${TALLY}"
+  fi
+}
+
+# Prints advice for the case that enough voting members can run to elect a leader.
+get_quorum_not_lost_advice() {
+  local start_command advice='quorum is not lost: start them and let them reach each other'
+  if has_marker_file id; then
+    echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
+    return
+  fi
+  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
+    start_command=$(get_start_command)
+    advice+=" (here: ${start_command})"
+  fi
+  advice+='. If the data here is damaged, add --from BACKUP'
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
+  echo "${advice}"
+}
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
+survey_servers() {
+  local servers="$1" seconds="${2:-}"
+  require_no_etcd_at_old_addresses "${seconds}"
+  probe_etcd_servers "${servers}" "${seconds}"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    probe_etcd_servers "${servers}" "${seconds}"
+  fi
+  assess_quorum_from_probes
+}
+
+# Exits if the latest survey has found a server that has a leader, or might have one.
+require_no_leader() {
+  local host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with rollback.sh, or power ${host} off and run bash recover.sh"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
+require_server_in_inventory() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory as a server and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local running host first=''
+  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
+  running=$(get_other_servers_in_state running)
+  for host in ${running}; do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# == assess-survey.jq
+
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
+# that result, and a phrase that says how many voting members can run.
+jq_assess_survey() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# ==== 21. Check =======================================================================================================
+# Turns what the check has observed into the restore plan. Bash only collects facts. One jq program, which reads nothing
+# else, derives every decision from them, and the screen that the operator confirms shows that plan.
+#
+# State in $RUN_DIR: current, revision, snapshot.db, source
+# State in plan-recovery/, on disk or in etcd: leader-seen
+
+# == facts.sh
+# Collects the facts from which the restore plan follows. The preflight checks have already observed most of them.
+
+# Prints the facts as JSON. The first argument says whether phase 3 invalidates old auth tokens: never, always or
+# if-needed. The others are further objects, with the facts about the orchestrator.
+describe_facts() {
+  local token_window="$1" extras=("${@:2}")
+  local hosts uptime now progress addresses options decisions backup earlier databases
+  local digest='' is_new='true' leader_seen=''
+  hosts=$(describe_hosts)
+  uptime=$(get_uptime)
+  progress=$(describe_progress)
+  addresses=$(describe_addresses)
+  # A running member may write to its files without changing a key, so its revision identifies its data instead.
+  if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
+  options=$(list_decisive_options)
+  decisions=$(get_lost_host_decisions)
+  backup=$(describe_backup)
+  earlier=$(describe_earlier_attempt)
+  databases=$(describe_databases)
+  now=$(date +%s)
+  if has_generated_config . && ! has_marker_file new-machine; then is_new='false'; fi
+  if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
+  printf '%s\n' "${backup}" "${earlier}" "${databases}" "${extras[@]}" | jq_collect_facts -sc \
+    --arg host "${HOST}" --arg bundle "${PLAN}" --arg recovery "${RUN_DIR##*/}" --arg progress "${progress}" \
+    --arg boot "$(</proc/sys/kernel/random/boot_id)" --argjson uptime "${uptime}" --argjson time "${now}" \
+    --arg hosts "${hosts}" --arg addresses "${addresses}" --arg destroyed "${DESTROYED_HOSTS}" \
+    --arg source "${SOURCE}" --arg digest "${digest%% *}" --arg file_revision "${FILE_REVISION}" \
+    --arg backups "${LOCAL_BACKUPS}" --argjson is_new "${is_new}" --arg leader_seen "${leader_seen}" \
+    --arg options "${options}" --arg decisions "${decisions}" --arg token_window "${token_window}"
+}
+
+# Prints how far the recoveries on this host have come.
+describe_progress() {
+  local current state
+  current=$(get_current_recovery_dir plan-recovery)
+  state=$(get_recovery_state "${RUN_DIR}")
+  echo "${state}${current:+ ${current##*/}}"
+}
+
+# Prints a line for each host: `client` and the result of describe_client, or `server` and what the survey has found,
+# with any of these marks:
+#   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
+#   moving    its address has changed in this run, so its old machine may still be running at the former address
+#   moved     this host has a new address, or the inventory has one that this host's files may lack
+describe_hosts() {
+  local host state marks service_state
+  for host in "${SERVERS[@]}"; do
+    state="${STATE_OF["${host}"]}" marks='' service_state=''
+    if [[ "${host}" == "${HOST}" ]]; then
+      state="${OWN_STATE}"
+      if has_own_address_changed; then marks+=' moved'; fi
+    elif [[ "${state}" == 'unreachable' ]] && has_marker_file id; then
+      service_state=$(probe_remote_service "${host}")
+    fi
+    if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
+    if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
+    echo "server ${host} ${state} ${REVISION_OF["${host}"]} ${VOTERS_OF["${host}"]} ${HAS_LEADER_OF["${host}"]}${marks}"
+  done
+  query_each_in_parallel "${CLIENTS[*]}" describe_client | sed 's/^/client /'
+}
+
+# Prints a client host and its state: `running` if its Control Plane accepts connections, `stopped` if only its machine
+# answers, or `silent`.
+describe_client() {
+  local host="$1"
+  local port
+  local -A state_of=([open]=running [refused]=stopped [silent]=silent)
+  port=$(probe_port "${API_URL_OF["${host}"]}" 1.3) || return
+  echo "${host} ${state_of["${port}"]}"
+}
+
+# Prints FLAG VALUE for each option of this run that affects the plan.
+list_decisive_options() {
+  local flag
+  for flag in "${PLAN_FLAGS[@]}"; do
+    if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then printf '%s %s\n' "${flag}" "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Prints HOST=FATE for each host that the operator has given up, in this run or earlier in this recovery.
+get_lost_host_decisions() {
+  load_lost_host_decisions ''
+  add_lost_hosts_from_options
+  format_lost_host_decisions
+}
+
+describe_backup() {
+  local digest has_credentials='false'
+  if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
+  digest=$(hash_stream <"${SCRATCH}/backup/manifest.json")
+  if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then has_credentials='true'; fi
+  jq -c --arg file "${BACKUP_FILE}" --arg digest "${digest}" --argjson hasCredentials "${has_credentials}" \
+    '{backup: {$file, $digest, revision, created, member, voters: (.voters // []), $hasCredentials}}' \
+    "${SCRATCH}/backup/manifest.json"
+}
+
+# Prints what an earlier attempt at phase 1 of this recovery has decided and restored. Earlier releases had no restore
+# plan, and left marker files instead.
+describe_earlier_attempt() {
+  local plan source='' revision='' current='' markers=''
+  if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
+  plan=$(read_stored_plan '{promotion, steps}')
+  if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
+  if has_marker_file current; then current=$(<"${RUN_DIR}/current"); fi
+  if has_marker_file hold-promotions; then markers+=' hold-promotions'; fi
+  if has_marker_file old-logins; then markers+=' old-logins'; fi
+  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
+    --arg current "${current}" --arg markers "${markers}"
+}
+
+# Prints the database nodes in the data that will be restored, or nothing if they are not read.
+describe_databases() {
+  local file='etcd/member/snap/db' own_revision state
+  if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
+  own_revision=$(get_own_revision)
+  if [[ "${SOURCE}" == 'restored' ]]; then
+    file="${RUN_DIR}/snapshot.db"
+  elif [[ "${SOURCE}" == 'backup' ]] || ((${BACKUP_REVISION:-0} > ${own_revision:-0})); then
+    file="${BACKUP_FILE}"
+  fi
+  state=$(read_state_to_restore "${file}" 2>/dev/null 3>&2) || state='null'
+  echo "{\"databases\": ${state}}"
+}
+
+# Prints the database nodes and the time of this host's last heartbeat, from the given database file or backup.
+# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
+# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
+read_state_to_restore() (
+  local file="$1"
+  local copy="${SCRATCH}/preview" copies=1 size free written_at
+  size=$(get_file_size "${file}") || return
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
+    copies=2 # the snapshot has to be extracted from the backup first
+  fi
+  free=$(get_free_space "${SCRATCH}") || return
+  # Besides the data, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    file="${copy}.db"
+    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${copy}.db" || return
+  fi
+  trap stop_temporary_etcd EXIT
+  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
+  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
+  load_etcd_key_prefix || return
+  written_at=$(get_control_plane_etcd_value "/host_statuses/${HOST}" | jq -r '.updated_at | values') || return
+  if [[ -n "${written_at}" ]]; then written_at=$(date -d "${written_at}" +%s) || return; fi
+  read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
+)
+
+# If the survey has found a leader on another server, notes the revision at which this host was cut off from it. The check
+# cannot save that evidence on disk, so phase 1 does.
+note_evidence_of_partition() {
+  if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
+  if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+    echo "${REVISION_OF["${HOST}"]}"
+  else
+    describe_earlier_attempt | jq '.earlier.promotion.currentRevision | values'
+  fi >"${SCRATCH}/leader-seen"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == restore-plan.sh
+# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+
+# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+read_stored_plan() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Prints the addresses that differ from the inventory's, in the form of --moved.
+describe_addresses() {
+  local host moves=''
+  for host in "${HOSTS[@]}"; do
+    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
+  done
+  echo "${moves}"
+}
+
+# ==== 21. Check =======================================================================================================
+
+# == describe-earlier-attempt.jq
+
+# Prints what an earlier attempt at phase 1 has left. $plan has the promotion rule and the steps of its plan. If an
+# earlier release has made that attempt, $current and $markers have the same information.
+jq_describe_earlier_attempt() {
+  jq '
+    def has_marker($name): $markers | contains($name);
+    {earlier: {
+      promotion: ($plan.promotion // if $current == "" then null else
+        {rule: "keep-primaries", reason: null, currentRevision: ($current | tonumber), runningHosts: [], lostHosts: []}
+        end),
+      wasHoldRequested: (has_marker("hold-promotions") or $plan.promotion.reason == "requested"),
+      invalidatesTokens: (has_marker("old-logins") or any($plan.steps[]?; . == "invalidate-tokens")),
+      restored: (if $source == "" then null else {$source, revision: ($revision | tonumber)} end)}}' "$@"
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
+# decides whether it comes before or after the archives.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if ! is_file_system_responding "${directory}"; then
+    warn "the backups in ${directory} are ignored, because their file system does not respond"
+    return 0
+  fi
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(with_timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(get_modification_time "${file}") || created=''
+    else
+      summary=$(with_timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
+# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+get_snapshot_status() {
+  local file="$1"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_output_allowing_failure "^[12] .*(${header}|${content})" \
+    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
+}
+
+# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
+get_snapshot_metadata() {
+  local file="$1" size token report
+  size=$(get_file_size "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$({ grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" || has_exit_status 1; } | tr -d '\0') || return
+  report=$(get_snapshot_status "${file}") || return
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
+    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
+}
+
+# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
+is_tar_archive_readable() {
+  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
+  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
+}
+
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
+    || reject_if_truncated "${file}" "${directory}" || abort
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
+# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
+# status of the original failure.
+reject_if_truncated() {
+  local status="$?" file="$1" directory="$2"
+  if ! is_backup_decodable "${file}" "${directory}" \
+    || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
+    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  fi
+  return "${status}"
+}
+
+test_read_archived_snapshot() { stream_snapshot "$@" >/dev/null; }
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Writes the etcd snapshot of a backup to `target`. open_backup must have verified the backup into `directory` first. A
+# snapshot from an archive is checked against the manifest.
+extract_snapshot() {
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
+    cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}" || return
+    wait "${extraction}"
+  else
+    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
+    checksum=$(hash_stream <"${target}") || return
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+  fi
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == backups.sh
+# Compares this host's data with its backups. `backups` has a line from list_backups for each, highest revision first.
+
+# Refuses to restore a revision if a backup on this host has a higher one, as after a disk was restored from an image.
+# The backup is not chosen automatically, because it could also come from a recovery that was rolled back.
+require_no_newer_backup() {
+  local restored="$1" backups="$2"
+  local revision created path age
+  while IFS=$'\t' read -r revision created path; do
+    if [[ "${revision}" == 'unknown' ]]; then
+      warn "could not read the revision of ${path}, so that backup is not considered"
+    elif [[ -n "${path}" ]] && ((revision > restored)); then
+      age=$(get_age "${created}")
+      info "To give up the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+      die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
+        "restore the backup: bash recover.sh --from ${path@Q}"
+    fi
+  done <<<"${backups}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == revival.sh
+
+# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
+# or else has a stack file to create one.
+# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, revive (docker swarm init
+# --force-new-cluster), create, or replace (leave the Swarm and create a new one, because this machine's address has
+# changed).
+assess_swarm() {
+  local node_state
+  load_docker_info
+  load_swarm_settings
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    require_no_leftover_swarm_state
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_usable_stack_file 'this machine is not in a Swarm'
+    report_new_swarm_settings
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    # Rarely: this host has moved
+    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
+    report_new_swarm_settings
+    return
+  fi
+  require_swarm_manager
+  SWARM_ACTION=$(get_swarm_action)
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    require_swarm_safe_to_reinit
+    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
+    if is_run_by_recover_sh; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
+    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_other_recovery_in_swarm
+    require_service_or_stack_file
+  fi
+}
+
+# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
+# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+require_no_leftover_swarm_state() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
+      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, so that this script creates a new Swarm"
+  fi
+}
+
+require_swarm_manager() {
+  local fields node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
+      ;;
+  esac
+}
+
+get_swarm_action() {
+  local counts reachable others leader
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo revive
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_swarm_safe_to_reinit() {
+  local docker_root free=''
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
+  if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_other_recovery_in_swarm() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+require_service_or_stack_file() {
+  local existing
+  existing=$(get_service_names)
+  if has_marker_file deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Prints the options of "docker swarm init" with which a revived Swarm keeps its network settings, separated by spaces.
+list_revival_options() {
+  local docker_root="$1"
+  local address interface
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
+  {
+    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
+  } | paste -sd ' '
+}
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
+# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
+# recovery saved before it left the old Swarm, and the running Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_backup_metadata .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  # A failure must not stop a recovery, which may need no backup at all.
+  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
+get_saved_address_if_local() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+# Prints the options of "docker swarm init" for a new Swarm, one word per line.
+list_new_swarm_options() {
+  local address listen_address data_path_address port listen_port
+  address=$(get_saved_address_if_local advertiseAddress)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listen_address=$(get_saved_address_if_local listenAddress)
+  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
+  port=$(get_swarm_setting '.managerPort // 2377')
+  listen_port=$(get_swarm_setting ".listenPort // ${port}")
+
+  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
+  printf '%s\n' --advertise-addr "${address}"
+  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
+    echo --listen-addr
+    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
+  fi
+  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
+  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
+# among several interfaces by itself.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+report_new_swarm_settings() {
+  local options lost
+  options=$(list_new_swarm_options)
+  info "A new Swarm would be created with: ${options//$'\n'/ }"
+  lost=$(get_swarm_setting '.notKept | values | join(", ")')
+  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# == swarm-init-options.jq
+
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
+# Docker's defaults, one word per line.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def duration: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/new-address.sh
+
+# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
+# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
+# node's address is still valid if the Swarm runs on a separate network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  has_own_address_changed || return 1
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || abort
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! is_own_address "${address}"
+} 2>/dev/null
+
+# ==== 8. Swarm ========================================================================================================
+
+# == stack-checks.sh
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
+# the rehearsal (the scheduled test restore of a backup).
+
+# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
+# Without a Swarm leader, the service's constraints cannot be read. The check cannot wait until the Swarm has been
+# revived, because that takes the databases down. So this exits if the last container had another host name and the
+# stack file also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host
+# name may come from "hostname:".
+require_unchanged_host_name() {
+  local service former current stack constraints
+  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
+    service=$(docker_retry service inspect "${SERVICE}")
+    require_placement_matches_host "${service}"
+    return
+  fi
+  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  current=$(get_docker_info .Name)
+  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
+  if [[ ! -s "${STACK_PATH}" ]]; then
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    return
+  fi
+  stack=$(read_stack_file "${STACK_PATH}")
+  constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_hostname_constraints_met "${constraints}"; fi
+}
+
+# == stack-reader.sh
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
+# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
+# expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+# ==== 21. Check =======================================================================================================
+
+# == swarm/facts.sh
+
+describe_swarm() {
+  local docker_root options='' stack=''
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then options=$(list_revival_options "${docker_root}"); fi
+  if is_one_of "${SWARM_ACTION}" create replace; then stack=$(hash_stream <"${STACK_SOURCE}"); fi
+  jq_describe_swarm -c --arg action "${SWARM_ACTION}" --arg root "${docker_root}" --arg options "${options}" \
+    --arg stack "${stack}" <<<"${SWARM_SETTINGS}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == revival-addresses.jq
+
+# Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
+# the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
+# node that listened on all addresses listens on $interface instead.
+jq_revival_addresses() {
+  jq '
+    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
+    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+    | {
+      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+      "--listen-addr": .ListenAddr,
+      "--data-path-addr": .DataPathAddr
+    }
+    | to_entries[] | select(.value) | .key, .value' "$@"
+}
+
+# ==== 21. Check =======================================================================================================
+
+# == swarm/describe-swarm.jq
+
+# Reads the Swarm's settings, and prints the facts about the Swarm. Only a new Swarm needs the settings and the stack file.
+jq_describe_swarm() {
+  jq '
+    {orchestrator: ({$action, dockerRoot: $root, revivalOptions: ($options / " ")}
+      + if $stack == "" then {} else {stackDigest: $stack, settings: .} end)}' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
+load_lost_host_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA LOST_HOST_ACTION_OF=()
+  if is_restoring; then
+    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
+# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
+# it without a replacement).
+add_lost_hosts_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do LOST_HOST_ACTION_OF["${host}"]='retire'; done
+  unset 'LOST_HOST_ACTION_OF[${HOST}]'
+}
+
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
+
+# Passes standard input through the given decoders, outermost first.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Succeeds if age or a decompressor has either worked, or reported a damaged file or a wrong key. Fails for an error
+# that says nothing about the backup, such as a lack of memory.
+has_decoder_expected_outcome() {
+  local status="$1" error="$2"
+  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
+  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
+  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
+  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  # When the system fails to read the file, age still names the part that it was reading, such as the header.
+  if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
+  has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+}
+
+# Succeeds if a backup archive can be decrypted and decompressed to its end. The pipeline is tested with one more
+# program each time, because the failure of one program looks like a truncated file to the next.
+is_backup_decodable() {
+  local file="$1" directory="$2"
+  local count error status=0
+  local -a decoders
+  read -ra decoders <"${directory}/decoders"
+  for ((count = 1; count <= ${#decoders[@]}; count++)); do
+    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
+    has_decoder_expected_outcome "${status}" "${error}" \
+      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
+    if ((status != 0)); then return 1; fi
+  done
+}
+
+# Writes the etcd snapshot in a backup archive to standard output. `directory` is where open_backup has unpacked the
+# archive's other files.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_etcd_state_under_key_root() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 21. Check =======================================================================================================
+
+# == summarize-nodes.jq
+
+# Reads the databases' state in etcd, and keeps only what the forecast needs. Patroni's keys can contain passwords, and
+# a plan is shown to other people.
+jq_summarize_nodes() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    .patroni as $keys
+    | {$writtenAt, nodes: [.instances | group_by(.scope | natural_key)[] | .[0].scope as $scope
+      | {$scope, instances: map({id, host}), leader: $keys["\($scope)/leader"],
+        isPaused: ($keys["\($scope)/config"].pause == true)}]}' "$@"
+}
+
+# == collect-facts.jq
+
+# Converts the values that describe_facts passes into one document, and adds the objects that it reads to that.
+jq_collect_facts() {
+  jq '
+    def lines: split("\n")[] | select(. != "");
+    def number: [select(test("^[0-9]+$")) | tonumber][0];
+
+    [$hosts | lines | split(" ")] as $rows
+    | {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $token_window,
+      progress: ($progress / " " | {state: .[0], latestRecovery: .[1]}),
+      options: ([$options | lines | capture("^(?<key>[^ ]+) (?<value>.*)")] | from_entries),
+      decisions: ($decisions / " " | map(. / "=" | {(.[0]): .[1]}) | add // {}),
+      destroyedHosts: ($destroyed / ","),
+      servers: [$rows[] | select(.[0] == "server") | {id: .[1], state: .[2], revision: (.[3] | number),
+        voters: (.[4] / ","), reportsNoLeader: (.[5] == "no"), marks: .[6:]}],
+      clients: [$rows[] | select(.[0] == "client") | {id: .[1], state: .[2]}],
+      data: {digest: (if $digest == "" then null else $digest end), fileRevision: ($file_revision | number),
+        isNewMachine: $is_new},
+      backups: [$backups | lines | split("\t") | {revision: (.[0] | number), created: (.[1] | number), path: .[2]}],
+      leaderSeenAt: ($leader_seen | number),
+      backup: null, earlier: null, databases: null}
+      + add' "$@"
+}
+
+# == plan.sh
+
+# Reads the facts, and prints the restore plan. Its checksum shows later that it has not been damaged or edited.
+derive_restore_plan() {
+  local plan checksum
+  plan=$(jq_plan_restore -cS)
+  checksum=$(sha256sum <<<"${plan}")
+  jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
+}
+
+# Prints the effects of the plan in a file, as lines for announce_planned_effects.
+list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
+
+describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
+
+# Says why the plan holds every node with replicas, unless the operator has asked for that or is about to be asked.
+report_reason_to_hold() {
+  local file="$1"
+  local reason
+  local -A explanation=(
+    [backup]='a backup is restored'
+    [requested]='you have asked this recovery to hold promotions'
+    [unread]="the check could not read the revision of ${HOST}"
+    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum"
+    ['leader-seen']="another server was seen with a leader while ${HOST} had none"
+  )
+  reason=$(jq -r '.promotion.reason | values' "${file}")
+  if [[ "${reason}" == 'partition' ]]; then
+    if can_prompt_operator; then return 0; fi
+    inform_once "The absent servers may have kept running behind a network partition, so any database node with replicas stays read-only until its instances have been compared"
+  elif [[ -n "${reason}" && -n "${OPTIONS['--no-partition']:-}" ]]; then
+    warn "--no-partition has no effect, because ${explanation["${reason}"]}"
+  fi
+}
+
+# == plan-restore.jq
+
+# Reads the facts, and prints the restore plan without its checksum.
+jq_plan_restore() {
+  jq '
+    # Decides the rule by which phase 3 treats each database node with replicas.
+    #
+    # The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
+    # discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
+    # partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
+    # exactly like a plain power failure, so only the operator can rule it out. That never overrides evidence.
+
+    def own: .host as $host | .servers[] | select(.id == $host);
+    def other_servers: .host as $host | .servers[] | select(.id != $host);
+    def has_mark($mark): any(.marks[]; . == $mark);
+    def own_revision: own.revision // .data.fileRevision;
+    def survivors: [other_servers | select(.state == "running" or has_mark("stopped")).id];
+    def running_clients: [.clients[] | select(.state == "running").id];
+
+    # What is restored. The inventory may name a snapshot, which is used if it is newer than the data here.
+    def restore_source:
+      if .source != "local" then .source
+      elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
+      else "own" end;
+
+    # The revision at which etcd here lost its leader, or null if it may have missed something before that. A member
+    # which reports that it has no leader has been running since it last had one, because a member that restarts
+    # without quorum serves no clients. Phase 1 stops etcd, so a later check inherits the result, as long as the
+    # revision has not grown.
+    def leaderless_revision:
+      .earlier.promotion.currentRevision as $earlier
+      | if .source == "local" and (own | .reportsNoLeader and (has_mark("moved") | not)) then own.revision
+        elif $earlier != null and (.source == "restored" or (own_revision | . != null and . <= $earlier)) then $earlier
+        else null end;
+
+    def could_absent_servers_elect_leader:
+      (if own.voters == [] then [.servers[].id] else own.voters end) as $voters
+      | ($voters - [.host, (.servers[] | select(.state == "running").id)] | length) * 2 > ($voters | length);
+
+    # A request to hold lasts for the whole recovery, once that has begun.
+    def is_hold_requested:
+      .options["--hold-promotions"] or (.earlier.wasHoldRequested and .progress.state != "none");
+
+    # Why the data may have missed a failover, or null.
+    def reason_to_hold:
+      leaderless_revision as $revision
+      | if restore_source | IN("backup", "freshest") then "backup"
+        elif is_hold_requested then "requested"
+        elif $revision == null and own.reportsNoLeader and own.revision == null then "unread"
+        elif $revision == null then "restarted"
+        elif .leaderSeenAt != null and $revision <= .leaderSeenAt then "leader-seen"
+        elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
+        else null end;
+
+    # A client host counts as lost without fencing, because Patroni demotes a primary with replicas when it loses
+    # contact with etcd. One that answers, although its Control Plane does not, may have rebooted: it is in no list.
+    def promotion:
+      reason_to_hold as $reason
+      | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
+        else {rule: "keep-primaries", $reason, currentRevision: leaderless_revision,
+          runningHosts: ([.host] + survivors + running_clients),
+          lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
+    # The part of a restore plan that depends on what happens to the Swarm.
+
+    def restarts_instances: .orchestrator.action | IN("revive", "replace");
+    def keeps_instances_running: .orchestrator.action == "keep";
+    def client_restart_kind: "restarts-in-phase-4";
+
+    def orchestrator_steps:
+      .orchestrator.action as $action
+      | {"stage-data": (.source != "restored"),
+        "keep-swarm": ($action == "keep"),
+        "revive-swarm": ($action == "revive"),
+        "leave-swarm": ($action == "replace"),
+        "create-swarm": ($action | IN("replace", "create"))};
+
+    def orchestrator_effects:
+      .host as $host | .orchestrator.action as $action
+      | {subject: "Swarm"} + if $action == "revive" then
+          {kind: "is-revived", $host, text: "is revived, which restarts every container on \($host)"},
+          {kind: "restarts-workers", text: "also restarts the containers of any worker that takes over 30 s to reconnect"}
+        elif $action == "keep" then {kind: "has-leader", text: "has a leader, so no database container restarts"}
+        else {kind: "is-created", $host,
+          text: "is created anew on \($host). Every other host has to join it, which restarts its containers"} end;
+
+    def irreversible_orchestrator_effects:
+      select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
+    # Lists what a plan does to the data, each host and each database node. An effect has a subject, a
+    # kind, and the fields of that kind.
+    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
+    # applies the same rule, and jq_decide_hold later chooses the instance to promote.
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    # Reads a node, and prints an effect.
+    def forecast_node($facts; $promotion; $running; $destroyed):
+      . as {$scope, $leader, $isPaused} | .instances
+      | map(.host) as $hosts | ($hosts - $running) as $down | ($hosts - $down) as $up | ($down - $destroyed) as $awaited
+      | (map(select(.id == $leader))[0].host) as $primary
+      | ($facts | restarts_instances) as $restarts
+      | def keep($host): {kind: "keeps-primary", $host, restarting: [$up[] | select($restarts and . == $facts.host)]};
+        def promote($kind): {$kind, hosts: $up, without: ($down | unique_names)};
+      {subject: $scope} + if $up == [] and $awaited == [] then {kind: "is-lost", hosts: ($down | unique_names)}
+        elif $up == [] then {kind: "waits", hosts: ($awaited | unique_names)}
+        elif length == 1 then keep($up[0])
+        elif $promotion.rule == "keep-primaries" and IN($primary; $up[]) then keep($primary)
+        elif $isPaused then {kind: "is-paused"}
+        elif $awaited == [] then promote("is-promoted")
+        elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
+          promote("is-promoted-if-caught-up")
+        # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
+        elif $awaited - [$facts.servers[].id] == $awaited then
+          {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
+        else {kind: "is-held", hosts: ($awaited | unique_names)} end;
+
+    def data_effects:
+      restore_source as $source | own_revision as $revision
+      | ({subject: "etcd"}
+        + if $source == "restored" then {kind: "already-restored"} + (.earlier.restored | {file: .source, revision})
+          elif $source != "own" then {kind: "from-\($source)"} + (.backup | {file, revision})
+          elif $revision != null then {kind: "from-own-data", $revision}
+          elif own.state == "running" then {kind: "from-unread-data"}
+          else {kind: "from-doubtful-data"} end),
+      (select($source == "backup" and ($revision // 0) > .backup.revision)
+        | {subject: .host, kind: "has-newer-data", $revision});
+
+    def age_effect:
+      (if restore_source | IN("backup", "freshest") then .backup.created else .databases.writtenAt end) as $written
+      | {subject: "etcd", kind: "data-age", seconds: (if $written == null then null else .time - $written end)};
+
+    def node_effects($promotion; $destroyed):
+      . as $facts
+      | (survivors + running_clients + [select(.data.isNewMachine | not).host]) as $running
+      | if .databases == null then {subject: "databases", kind: ("are-unknown", "may-be-promoted")}
+        else .databases.nodes[] | forecast_node($facts; $promotion; $running; $destroyed) end;
+
+    def effects($promotion):
+      (.destroyedHosts + (.decisions | keys)) as $destroyed | survivors as $survivors
+      | data_effects,
+        (other_servers.id as $id | {subject: $id, kind: (if IN($id; $survivors[]) then "rejoins-later"
+          elif IN($id; $destroyed[]) then "server-is-lost" else "stays-off" end)}),
+        age_effect, node_effects($promotion; $destroyed), orchestrator_effects,
+        (.clients[].id as $id | {subject: $id, kind: (if IN($id; $destroyed[]) then "client-is-lost"
+          else client_restart_kind end)});
+    # Words each effect of a restore plan for the operator. Nothing is decided from these sentences.
+    def names: join(", ");
+    def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+    def describe_promotion($condition):
+      "gets a primary on \(.hosts | join(" or "))\($condition)"
+      + if .without == [] then "" else ", without the commits that only \(.without | names) has" end;
+
+    def describe_effect:
+      if .kind == "already-restored" then "starts from revision \(.revision), already restored from \(.file)"
+      elif .kind == "from-own-data" then "is restored from this host'\''s own data, at revision \(.revision)"
+      elif .kind == "from-unread-data" then "is restored from this host'\''s own data, whose revision could not be read from the running member"
+      elif .kind == "from-doubtful-data" then "may have DAMAGED data on this host. That data is used only if a copy of it passes the checks"
+      elif .kind == "from-backup" then "is restored from \(.file), at revision \(.revision). Later changes are lost"
+      elif .kind == "from-freshest" then "is restored from \(.file), at revision \(.revision), unless this host'\''s own data proves to be as new"
+      elif .kind == "has-newer-data" then "has NEWER data of its own, at revision \(.revision), which is set aside"
+      elif .kind == "data-age" then "age of that data: \(.seconds | age)"
+      elif .kind == "rejoins-later" then "is up. Its API stays down until it rejoins, which is a later step"
+      elif .kind == "server-is-lost" then "must stay off. Any change that only its etcd has is lost. Removing it is a later decision"
+      elif .kind == "stays-off" then "must stay off for now. Any change that only its etcd has is lost"
+      elif .kind == "client-is-lost" then "must stay off. Removing it is a later decision"
+      elif .kind == "restarts-in-phase-4" then "needs a restart of its Control Plane, which phase 4 does"
+      elif .kind == "restarts-later" then "needs a restart of its Control Plane, which is a later step"
+      elif .kind == "are-unknown" then "are not known until etcd is back. No node is dropped"
+      elif .kind == "may-be-promoted" then "may get a replica promoted, without the commits that only a lost primary has"
+      elif .kind == "keeps-primary" then "keeps its primary on \(.host)"
+        + if .restarting == [] then ""
+          elif .restarting[0] == .host then ", which restarts, and is down until etcd is back"
+          else ". Its replica on \(.restarting[0]) restarts" end
+      elif .kind == "is-lost" then "is down with \(.hosts | names). It is not dropped yet"
+      elif .kind == "waits" then "is down, and waits for \(.hosts | names)"
+      elif .kind == "is-paused" then "is read-only, because its Patroni is paused"
+      elif .kind == "is-promoted" then describe_promotion("")
+      elif .kind == "is-promoted-if-caught-up" then describe_promotion(" if that replica has caught up")
+      elif .kind == "is-promoted-if-running" then "gets a primary if Postgres is running on \(.hosts | names), and is otherwise read-only"
+      elif .kind == "is-held" then "is read-only until it can be compared with \(.hosts | names)"
+      else error("unknown effect \(.kind)") end;
+
+    # The servers that the operator has to confirm as powered off or isolated. A server whose Control Plane this
+    # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+    def servers_to_fence:
+      .host as $host
+      | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_mark("stopped") | not);
+      [.servers[] | select(has_mark("moving") or is_unaccounted_for).id]
+      + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
+
+    # An old auth token may still be in use wherever an instance or a client host has kept running.
+    def must_invalidate_tokens:
+      .tokenWindow == "always" or (.tokenWindow == "if-needed"
+        and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
+
+    # Phase 3 may already have trusted primaries that are now in doubt.
+    def must_repeat_phase_3($promotion):
+      .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
+
+    def steps($promotion):
+      restore_source as $source | (own | has_mark("moved")) as $has_moved
+      | {"save-snapshot": ($source | IN("own", "freshest")),
+        "take-backup": ($source | IN("backup", "freshest")),
+        "repeat-phase-3": must_repeat_phase_3($promotion)}
+      + orchestrator_steps
+      + {"stop-service": true,
+        "set-address": $has_moved,
+        "install-credentials": .backup.hasCredentials,
+        "swap-data": true,
+        "hold-promotions": true,
+        "move-instances": $has_moved,
+        "invalidate-tokens": must_invalidate_tokens,
+        "start-service": true}
+      | [to_entries[] | select(.value).key];
+
+    def is_promotion:
+      .kind | IN("may-be-promoted", "is-promoted", "is-promoted-if-caught-up", "is-promoted-if-running");
+
+    promotion as $promotion | [effects($promotion)] as $effects
+    | {format: "restore-plan/1", source: restore_source, $promotion, fence: servers_to_fence, survivors: survivors,
+      steps: steps($promotion),
+      effects: ($effects | map(.text = (.text // describe_effect))),
+      irreversible: [irreversible_orchestrator_effects,
+        {kind: "accepts-writes", text: "the restored cluster accepts writes, which a rollback would lose"},
+        (select(any($effects[]; is_promotion)) | {kind: "promotes", text: "promoting a replica"})],
+      # The answer matters only if some node may have replicas.
+      asksAboutPartition: ($promotion.reason == "partition"
+        and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
+      facts: .}' "$@"
+}
+
+# ==== 20. Interview ===================================================================================================
+# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
+# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
+
+# == format-consequences.jq
+
+# Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
+# a node, the kind of effect, and its description. If there are more than 14 rows, the rows with the same consequence are merged,
+# unless $all is true.
+jq_format_consequences() {
+  jq '
+    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    def abridge: if length == 1 then first
+      elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
+
+    [inputs | capture("^(?<subject>[^ ]+) [^ ]+ (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    | if $all or length <= 14 then .
+      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
+    | (map(.subject | length) | max) as $width
+    | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == hosts.sh
+# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
+# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
+# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+
+# Sets HOST, and the values that a script in its folder would have.
+# shellcheck disable=SC2034  # no script reads all of these
+select_local_host() {
+  local server
+  HOST="${OPTIONS[--host]:-}"
+  if [[ -z "${HOST}" ]]; then HOST=$(find_local_host); fi
+  require_known_host "${HOST}"
+  ADDRESS="${ADDRESSES_OF["${HOST}"]%% *}" MACHINE_ID="${MACHINE_ID_OF["${HOST}"]:-}" DATA_DIR="${DATA_DIR_OF["${HOST}"]}"
+  API_URL="${API_URL_OF["${HOST}"]}" CLIENT_URL="${CLIENT_URL_OF["${HOST}"]:-}" PEER_URL="${PEER_URL_OF["${HOST}"]}"
+  SERVICE="${SERVICE_OF["${HOST}"]}"
+  STACK_SERVICE="${SERVICE#"${STACK}_"}" STACK_PATH="${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"
+  OTHER_SERVERS=()
+  for server in "${SERVERS[@]}"; do
+    if [[ "${server}" != "${HOST}" ]]; then OTHER_SERVERS+=("${server}"); fi
+  done
+}
+
+# Prints the host that this machine is. It runs in a subshell, so that the script's own addresses stay as they are.
+find_local_host() (
+  require_commands getent ip
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  identify_local_host
+  echo "${HOST}"
+)
+
+# The backup scripts run on any server, and ask its own etcd and API.
+select_local_server() {
+  select_local_host
+  if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
+    die 78 "${HOST} is a client host, which has no etcd" "run this script on one of: ${SERVERS[*]}"
+  fi
+  use_recovery_host "${HOST}"
+}
+
+require_known_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
+}
+
+require_possible_recovery_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${SERVERS[@]}"; then
+    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
+  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
+    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  fi
+}
+
+# shellcheck disable=SC2034  # no script reads all of these
+use_recovery_host() {
+  local address
+  RECOVERY_HOST="$1"
+  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
+  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
+  address="${RECOVERY_API#*://}"
+  RECOVERY_MANAGER="${address%:*}:2377"
+  set_rejoin_advice "${HOST}"
+}
+
+# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
+# shellcheck disable=SC2034  # only some scripts read it
+set_rejoin_advice() {
+  local host="$1"
+  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+print_host_if_serving() {
+  local host="$1"
+  if ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
+  probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^serving\$/${host}/p"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
+has_swarm_object() {
+  local kind="$1" name="$2"
+  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
+    retry_once docker_once "${kind}" inspect "${name}"
+}
+
+# == swarm/installation.sh
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+# == swarm/registry.sh
+
+# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
+# settings that a pull would use.
+is_in_registry() {
+  local image="$1" seconds="${2:-30}"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_http_or_network_error || abort
+  return 1
+}
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == quorum.sh
+
+# Exits if a client host's API is up, which takes an etcd with a leader. An out-of-date bundle may list today's servers
+# as client hosts, and would otherwise take their healthy cluster for a lost one.
+require_no_serving_client() {
+  local serving
+  serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
+  if [[ -n "${serving}" ]]; then
+    die 78 "the API is up on ${serving}, so some cluster has quorum, but not with the servers in this bundle's inventory" \
+      "use a current bundle. Only if the Control Plane on ${serving} belongs to another cluster, stop it, and run this script again"
+  fi
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == archive.sh
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_snapshot_checksum() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
+  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
+# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
+# at worst, the operator has to fence one more host.
+get_snapshot_voters() {
+  local file="$1"
+  { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
+    | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters
+  size=$(get_file_size "${file}")
+  created=$(get_modification_time "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified first,
+  # because a damaged page can make etcdutl use all the memory that it can get.
+  if ((size % 512 == 32)); then
+    has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_metadata "${file}")
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 \
+    <"${archive_head}" \
+    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" directory="$2" checksums names size
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(get_file_size "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  names=$(cut -c 67- <<<"${checksums}")
+  if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  # A large snapshot that is about to be extracted is skipped here, so that it is not read twice:
+  # extract_snapshot verifies it before anything is stopped.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  require_responding_file_system "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# == encoding.sh
+
+# Detects a backup's format from its first bytes. Prints `archive`, `snapshot`, or the program that decrypts or
+# decompresses the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Requires that the key that --identity names is not empty.
+# Copies it into memory, because a pipe can be read only once.
+load_age_private_key() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_age_private_key "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_age_private_key() {
+  local identity="$1"
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    ask_for_secret 'Paste the age private key' AGE-
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    exit_to_prompt_for_option "A key is needed: ${file} is encrypted" --identity -
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_age_private_key
+  fi
+}
+
+# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
+# Writes the names of the decoders that were needed to the file "decoders" there.
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error status size
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while true; do
+    format=$(get_backup_format "${directory}/head.tar")
+    if [[ "${format}" == 'archive' ]]; then break; fi
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after decoding it with ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    status=0
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
+    size=$(get_file_size "${directory}/head.tar")
+    # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
+    if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
+    has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
+    if [[ "${format}" != 'age' ]] || ((size > 0)); then
+      reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
+    fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# == files.sh
+
+# Sets the directory of the extracted backup from which the scripts take any file that this machine lacks.
+use_archive_files() { ARCHIVE_DIR="$1"; }
+
+# == version.sh
+# Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
+# read the migrated data.
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and one of a newer release unless the
+# operator allows the upgrade. A development build has no release to compare, and gets a warning.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    require_upgrade_allowed "${expected}" \
+      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change the Control Plane version to ${expected}, then run this script again"
+  fi
+}
+
+require_upgrade_allowed() {
+  local expected="$1" problem="$2"
+  local alternative='To upgrade instead, add --allow-upgrade'
+  if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then
+    warn "${problem}"
+    return
+  fi
+  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, also if the cluster has been upgraded'; fi
+  die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
+}
+
+# An image with the tag "latest" is whichever release is the newest on the day of the restore.
+require_pinned_version() {
+  local subject="$1" tag="$2"
+  local expected number
+  expected=$(get_backup_metadata .version)
+  number=$(get_release_number "${expected}")
+  if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
+  require_upgrade_allowed "${expected}" \
+    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data for good"
+}
+
+require_version_of_backup() {
+  local subject="$1" actual="$2"
+  local expected
+  expected=$(get_backup_metadata .version)
+  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Looks on this machine for the image that a stack file names, and prints a reference to it, or nothing. If the tag is
+# missing, this tries the digest of the Control Plane's last container, and the digest recorded in the backup.
+find_local_image() {
+  local image="$1"
+  local own recorded candidate
+  if has_image "${image}"; then echo "${image}" && return; fi
+  own=$(retry_once probe_own_image)
+  recorded=$(get_backup_metadata .image)
+  for candidate in ${own} ${recorded}; do
+    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if has_image "${candidate}"; then echo "${candidate}" && return; fi
+  done
+}
+
+# == stack-checks.sh
+
+require_deployable_stack() {
+  local file="$1"
+  local fix stack services paths path environment
+  fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
+  if is_rehearsing_as_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
+  if has_stack_variables "${file}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+  fi
+  stack=$(read_stack_file "${file}")
+  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
+  if [[ -n "${services}" ]] && ! is_listed "/services/${STACK_SERVICE}" "${services}"; then
+    die 78 "the stack file has no service ${STACK_SERVICE}" "${fix}"
+  fi
+
+  paths=$(list_stack_files "${stack}")
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
+  done <<<"${paths}"
+  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
+  require_stack_external_resources "${stack}"
+  require_mount_sources "${stack}"
+  environment=$(list_stack_environment "${stack}")
+  require_stack_env_matches_inventory "${environment}" "${fix}"
+  require_stack_image "${stack}"
+}
+
+# Docker can check a stack file since release 23, but only if the files that it names are installed.
+require_valid_stack_syntax() {
+  local file="$1" paths="$2" fix="$3"
+  local deployed path text error status=0 unknown_flag=125
+  local rejection='yaml|must |not allowed|not match|is required|unsupported|forbidden|invalid|non-string|decoding|interpolat|conflict'
+  while IFS= read -r path; do
+    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
+  done <<<"${paths}"
+  deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
+  text=$(add_stack_version "${file}")
+  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
+  report_unexpected_outcome "^1 .*(${rejection})|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
+  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
+}
+
+# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
+# Swarm lacks them.
+require_stack_external_resources() {
+  local stack="$1"
+  local objects kind name
+  objects=$(list_stack_external_resources "${stack}")
+  while read -r kind name; do
+    if [[ -z "${kind}" ]]; then continue; fi
+    if is_rehearsing_as_new_machine || ! has_swarm_object "${kind}" "${name}"; then
+      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
+        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+    fi
+  done <<<"${objects}"
+}
+
+# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm rejects a task
+# otherwise.
+require_mount_sources() {
+  local stack="$1"
+  local paths path directories
+  paths=$(list_stack_mounts "${stack}")
+  directories=$(get_backup_metadata '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] \
+      || find_file_locally_or_in_backup "${path}" >/dev/null; then
+      continue
+    elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
+      continue
+    elif [[ -e "${path}" ]]; then
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+    else
+      require_file "${path}" "${SERVICE}"
+    fi
+  done <<<"${paths}"
+}
+
+require_stack_env_matches_inventory() {
+  local environment="$1" fix="$2"
+  local host_id running changed
+  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # skip a Swarm template
+    die 78 "the stack file sets PGEDGE_HOST_ID=${host_id}; expected ${HOST}" "${fix}"
+  fi
+  require_ports_match_inventory 'the stack file' "${environment}" ''
+
+  # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
+  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be
+  # passwords.
+  running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
+  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
+  if [[ -n "${changed}" ]]; then
+    changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
+    warn "the stack file differs from the backed-up Control Plane in these variables: ${changed}"
+  fi
+}
+
+require_stack_image() {
+  local stack="$1"
+  local image running tag local_image
+  image=$(get_stack_image "${stack}")
+  if [[ -z "${image}" ]]; then return; fi
+  running=$(get_backup_metadata .image)
+  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
+    tag=$(get_image_tag "${image}")
+    require_pinned_version 'the stack file' "${tag}"
+    require_version_of_backup 'the stack file' "${tag}"
+    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
+      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
+    fi
+  fi
+
+  local_image=$(find_local_image "${image}")
+  if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+    return
+  elif [[ -n "${local_image}" ]]; then
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. To keep a copy with your backups, see no-registry.md"
+  elif [[ "${image}" == *@* ]]; then
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
+  else
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
+}
+
+# == stack-reader.sh
+
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
+# Prints the image of a service, by default this host's.
+get_stack_image() {
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
+}
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local path
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${STACK_PATH%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+list_stack_mounts() {
+  local stack="$1"
+  {
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes/source"
+  } | sed -n '/^[./]/p' | resolve_stack_paths
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_stack_external_resources() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+list_stack_environment() {
+  local stack="$1"
+  local paths path file
+  paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]] && file=$(find_file_locally_or_in_backup "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+  done <<<"${paths}"
+  awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
+    $1 == path { print $2 }
+    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
+}
+
+# == stack.sh
+
+require_usable_stack_file() {
+  local reason="$1"
+  find_stack_source "${STACK_PATH}"
+  if [[ ! -s "${STACK_SOURCE}" ]]; then
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
+  fi
+  require_deployable_stack "${STACK_SOURCE}"
+}
+
+# Sets STACK_SOURCE to the path of a Docker stack file. Prefers the file on this machine, then the copy in the backup
+# that is being restored, then the copy in the newest local backup that has one.
+find_stack_source() {
+  local file="$1"
+  local backups backup
+  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
+    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
+  done
+  backups=$(list_backup_files)
+  while IFS= read -r backup; do
+    if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
+      if [[ ! -d "${SCRATCH}/latest" ]]; then open_backup "${backup}" "${SCRATCH}/latest"; fi
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
+      return
+    fi
+  done <<<"${backups}"
+}
+
+# Prints a stack file with the version line that Docker 20.10 needs.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == backups.sh
+
+# Exits because this host's etcd data cannot be used, and offers the best of the alternatives. `file_revision` is that of
+# its database file, if the file is intact.
+die_offering_backups() {
+  local problem="$1" backups="$2" file_revision="$3"
+  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
+  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
+  # any backup.
+  if [[ -n "${file_revision}" ]]; then
+    info "Database file: revision ${file_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then best="${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
+}
+
+# == source.sh
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
+# credentials also come from the archive, because those are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
+
+  if is_certificate certificates/ca.crt; then
+    own_ca=$(get_ca_fingerprint certificates/ca.crt)
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}"
+    use_archive_files "${directory}"
+  elif ! has_generated_config .; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
+  fi
+}
+
+# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
+# installation on a new machine initializes an empty cluster with its own CA.
+die_of_backup_ca_mismatch() {
+  local stop_command
+  stop_command=$(get_stop_command)
+  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
+    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
+}
+
+# #### Helpers #########################################################################################################
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
+#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == data-directory.sh
+
+get_nearest_existing_directory() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Requires that the data is writable, and has no symlink or mount point in it.
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_mounts_blocking_rename
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
+get_mounts_blocking_rename() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Requires room in the data directory for that many copies of a file or directory, plus 128 MiB for etcd's log.
+require_free_space() {
+  local path="$1" copies="$2"
+  local size needed directory available
+  size=$(du -skL -- "${path}" | cut -f 1)
+  needed=$((size * copies + 131072))
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  available=$(get_free_space "${directory}")
+  if ((available <= needed)); then
+    die 78 "${DATA_DIR} has $((available / 1024)) MiB free, but $((needed / 1024)) MiB are needed" \
+      'free up space there, then run this script again'
+  fi
+}
+
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
+
+# == events.sh
+# Records what a script does as events, from which `plan record` builds the post-mortem.
+#
+# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
+# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+
+# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
+# a variable would miss the changes of subshells.
+log_change() {
+  local command="$1"
+  debug "run: ${command}"
+  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+}
+
+# == failures.sh
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a code etcd_failure=()
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
+    mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
+  fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+  fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
+has_match() {
+  grep -q "$@" && return 0
+  has_exit_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
+has_exit_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
+}
+
+is_out_of_resources_error() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
+}
+
+is_permission_or_io_error() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_out_of_resources_error "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
+report_unexpected_outcome() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+is_successful() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  ((status == 0))
+}
+
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  printf '%s\n' "${output}"
+}
+
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+take_lock() {
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
+# == file-checks.sh
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
+
+is_certificate() {
+  local file="$1"
+  if [[ ! -f "${file}" ]]; then return 1; fi
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+}
+
+# Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
+get_openssl_output() {
+  local unreadable='unable to load|could not (read|find|open)|error loading file'
+  get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+}
+
+# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+has_listed_checksums() {
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
+}
+
+# The names of the damaged files are discarded, because a word in them could be taken for an error message.
+verify_directory_checksums() (
+  local directory="$1"
+  cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
+)
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+get_file_size() { describe_file %s "$1"; }
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { describe_file %Ts "$1"; }
+
+# Prints the KiB that are available in the file system of a path.
+get_free_space() { measure_file_system %a "$1"; }
+
+measure_file_system() {
+  local field="$1" path="$2"
+  local answer
+  answer=$(stat -f -c "${field} %S" -- "${path}") || return
+  echo "$((${answer% *} * ${answer#* } / 1024))"
+}
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  mkfifo -- "${SCRATCH}/heartbeat"
+  (
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    echo "$!" >"${SCRATCH}/heartbeat.pid"
+  )
+  HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
+  export PLAN_HEARTBEAT_FD
+}
+
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
+stop_heartbeat() {
+  local deadline=$((SECONDS + 3))
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+}
+
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
+# is asking, so that the script gives up its lock.
+print_still_working_notices() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
+  local list="$1" ask=("${@:2}")
+  local item others answer status=0
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  query_each_in_parallel "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
+  }
+}
+
+# == network.sh
+
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
+get_ip_addresses() {
+  local address="$1"
+  local entries not_found=2 timed_out=124
+  if ! is_host_name "${address}"; then
+    printf '%s\n' "${address}"
+  elif entries=$(call_resolver getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
+  else
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+# Requires that the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
+# long it waits for a lost name server, so it could not start. The first lookup lets a cache or a stub resolver notice the loss.
+require_quick_name_lookup() {
+  local address="$1"
+  local status=0 timed_out=124
+  if ! is_host_name "${address}"; then return 0; fi
+  with_timeout 30 getent ahosts "${address}" >/dev/null || true
+  with_timeout 2 getent ahosts "${address}" >/dev/null || status=$?
+  if ((status == timed_out)); then
+    die 75 "looking up ${address} is so slow that the Control Plane could not start" \
+      "remove the lost name server from /etc/resolv.conf, or shorten the wait for it: echo 'options timeout:1' >>/etc/resolv.conf"
+  fi
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_ip_version() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_interface_with_address() {
+  local address="$1"
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_route "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
+}
+
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
+probe_port() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  local ip_addresses ip_address state best='silent'
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
+
+print_endpoint_if_listening() {
+  local seconds="$1" endpoint="$2"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
+}
+
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
+http_request() {
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
+}
+
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
+# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
+# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+is_http_or_network_error() {
+  local status="$?"
+  case "${status}" in
+    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
+    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
+    35 | 51 | 60) ;;                       # a failed TLS handshake
+    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
+    *) return "${status}" ;;
+  esac
+}
+
+# == options.sh
+
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
+  case "${placeholder}" in
+    *FILE | DIRECTORY) # made absolute, because the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD%/}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
+# == output.sh
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  if has_session_dropped; then return 0; fi
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
+inform_once() {
+  local text="$1"
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
+warn() {
+  local text="$1"
+  inform_once "WARNING: ${text}"
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Tells recover.sh to prompt the operator for an option after this script has exited.
+request_prompt_for_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
+
+# If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
+# prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
+exit_to_prompt_for_option() {
+  local problem="$1" flag="$2" suggestion="$3"
+  if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  info "${problem}"
+  request_prompt_for_option "${flag}" "${suggestion}"
+  exit 78
+}
+
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
+advise() {
+  local text="$1"
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
+}
+
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+report_error() {
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
+  info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
+}
+
+# == processes.sh
+# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
+stop_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# == prompts.sh
+
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local question status=0
+  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  if [[ -n "${SHARED_SCRATCH:-}" ]]; then
+    exec {question}>"${SHARED_SCRATCH}/question"
+    echo "${BASHPID}" >&"${question}"
+    take_lock 10 "${question}" || return
+  fi
+  notify_heartbeat "question ${BASHPID}"
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  if [[ -n "${question:-}" ]]; then exec {question}>&-; fi
+  return "${status}"
+}
+
+# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
+# like an operator who is thinking, so only the operator can end that script.
+require_no_open_question() {
+  local file question
+  for file in /dev/shm/plan.*/question; do
+    if [[ ! -s "${file}" ]]; then continue; fi
+    exec {question}<"${file}"
+    if ! take_lock 0 "${question}"; then
+      die 75 'another recovery script on this machine is waiting for an answer' \
+        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+    fi
+    exec {question}<&-
+  done
+}
+
+is_answer_no() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
+# nothing if the operator types no.
+ask_for_secret() {
+  local request="$1" marker="$2"
+  local line
+  info "${request}:"
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
+    # A key file begins with comments, and a pasted join command with a sentence.
+    if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
+    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
+  done
+  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
+}
+
+# == sudo.sh
+
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_command_pattern)" || return
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_command_pattern() {
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
+}
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+find_terminal_relay() {
+  local pid="$$" own_terminal='' parent terminal
+  if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
+  while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
+    if ((terminal != ${own_terminal:=${terminal}})); then
+      export PLAN_TERMINAL_RELAY="${pid}"
+      return 0
+    fi
+    pid="${parent}"
+  done
+}
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
+
+# == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
+  return "${status}"
+}
+
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+poll_until() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
+  local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
+      next_report=$((elapsed + 12))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
+wait_for() {
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints how long ago a Unix time was, such as "3 h 12 min".
+get_age() {
+  local epoch="$1"
+  local now
+  now=$(date +%s)
+  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
+    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
+  else
+    echo unknown
+  fi
+}
+
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable name error status
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
+}
+
+# Requires that the programs that the script calls are installed.
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
+    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Requires that GNU tar 1.29 or later is installed.
+require_gnu_tar() {
+  local version
+  require_commands tar
+  version=$(get_output_allowing_failure '^[12] .*(unrecognized|unknown|usage)' tar --version)
+  if [[ "${version}" != *'GNU tar'* ]]; then
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+  fi
+  require_version 1.29 tar --version
+}
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ---- runtime: that of the other scripts, without the parts that make changes
+
+main() {
+  begin_run "$@"
+  preflight
+  present_plan
+  exit 3
+}
+
+print_title() { if ! is_step_of_another_script; then info "${SCRIPT}"; fi; }
+
+# The check's messages become part of the log of phase 1, if that has started it.
+end_run() {
+  if [[ -n "${PLAN_SCRATCH}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
+}
+
+# Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.
+begin_run() {
+  parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
+  # shellcheck disable=SC2034  # the check records no events
+  LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  : >"${ERROR_FILE}"
+  : >"${CHANGE_TALLY}"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  find_terminal_relay
+  start_heartbeat
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  require_no_busybox
+  if declare -F select_hosts >/dev/null; then select_hosts; fi
+  LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
+  print_title
+  require_commands flock
+  lock_and_enter_data_dir
+  use_bundled_tools
+  load_new_addresses .
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # the ERR trap prints this if the command fails
+  printf -v running_command '%q ' "$@"
+  log_change "${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+# Reports a command that failed unexpectedly.
+report_failed_command() {
+  local status="$1" line="$2" failed_command="$3"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  fi
+  report_failed_read "${status}" "${line}"
+}
+
+report_interrupt() {
+  local status="$1"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+clean_up() {
+  local status="$1"
+  local hook
+  trap - ERR
+  trap '' TERM # a second signal would interrupt the cleanup
+  set +e
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
+  stop_jobs
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
+  stop_heartbeat
+  end_run "${status}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+lock_and_enter_data_dir() {
+  local directory
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
+  if ! take_lock 10 "${LOCK_FD}"; then
+    require_no_open_question
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    directory="${SHARED_SCRATCH}/empty"
+  fi
+  cd -P -- "${directory}"
+}
+
+set -Eeuo pipefail
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
+umask 077
+exec 3>&1
+SELF=$(readlink -f -- "$0")
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
+TARGET=''             # the host that the script acts on, unless that is its own
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
+main "$@"

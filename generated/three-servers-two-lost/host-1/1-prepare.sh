@@ -1,0 +1,3350 @@
+#!/usr/bin/env bash
+# host-1/1-prepare.sh: save a snapshot and stop the Control Plane on host-1 (phase 1)
+#
+# Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
+#
+# Applies a restore plan from check.sh, which verifies that quorum is lost. That is a new plan, unless --plan names a
+# saved one. The check then runs only to make sure that nothing has changed.
+# The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
+# at any time before phase 4. Phases 2 to 4 have to follow within an hour, and without a reboot.
+# Cannot be undone: reviving a Swarm that has lost quorum, which restarts every container on this host.
+#
+# Options:
+#   --apply   make the changes
+#   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
+#   --from FILE   restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data
+#   --identity FILE   the age private key for an encrypted backup
+#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good
+#   --no-partition   confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them
+#   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
+#   --also HOST,HOST   other hosts that are permanently lost
+#   --retire HOST,HOST   no machine will replace these hosts
+#   --save-plan FILE   save the restore plan instead of applying it, so that it can be approved
+#   --plan FILE   apply exactly this restore plan, which has to be less than an hour old
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
+#   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
+#
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   prepare_snapshot:
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
+#   tag_own_image:
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
+#   stage_restored_data:
+#       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
+#   revive_swarm:  [if the Swarm has no leader]
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
+#       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:12
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
+#   stop_old_etcd_member:
+#       docker service scale control-plane_host-1=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
+#   scale_down_hosts:
+#       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
+#   stop_database_containers:  [if the Swarm has no leader]
+#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:13
+#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:16
+#   record_phase_1_complete:
+#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @flag_recovery_in_progress:6
+#   ONLY ON RARER PATHS
+#   prepare_snapshot:  [rarely, if a backup is restored]
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+# ---- values
+readonly SCRIPT='host-1/1-prepare.sh'
+readonly JOB='prepare'
+readonly PART='Restoring quorum'
+readonly NEXT='host-1/2-restore.sh'
+readonly HOST='host-1'
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-1'
+declare API_URL='http://192.168.104.1:3000'
+declare CLIENT_URL='https://192.168.104.1:2379'
+declare PEER_URL='https://192.168.104.1:2380'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_HOST='host-1'
+readonly CLUSTER='acme'
+readonly PLAN_FAMILY='4e87e8d7'
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly OWNER='reference'
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
+readonly DEADLINE_TRANSFER='3600'
+readonly -a BUNDLED_TOOLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
+declare -A ADDRESSES_OF=(
+  ['host-1']='192.168.104.1'
+  ['host-2']='192.168.104.2'
+  ['host-3']='192.168.104.3'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--fenced']='HOST,HOST'
+  ['--from']='FILE'
+  ['--identity']='FILE'
+  ['--allow-upgrade']=''
+  ['--no-partition']=''
+  ['--hold-promotions']=''
+  ['--also']='HOST,HOST'
+  ['--retire']='HOST,HOST'
+  ['--save-plan']='FILE'
+  ['--plan']='FILE'
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--wait-factor']='FACTOR'
+  ['--verbose']=''
+)
+readonly -a PLAN_FLAGS=('--from' '--allow-upgrade' '--no-partition' '--hold-promotions' '--also' '--retire')
+readonly -a CHANGES=(
+  'prepare_snapshot|||  etcd --data-dir %{RUN_DIR}/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]'
+  'tag_own_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
+  'stage_restored_data|||  etcdutl snapshot restore %{RUN_DIR}/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted'
+  'stage_restored_data|||  {chown,chmod,chcon} ... %{RUN_DIR}/half  (gives the restored data its owner and permissions)'
+  'revive_swarm||  [if the Swarm has no leader]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]'
+  'revive_swarm||  [if the Swarm has no leader]|  ss --kill --tcp state established ...  (connections to the Swarm'\''s manager port)'
+  'revive_swarm||  [if the Swarm has no leader]|! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)'
+  'revive_swarm||  [if the Swarm has no leader]|  ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]'
+  'stop_old_etcd_member|||  docker service scale control-plane_host-1=0'
+  'stop_old_etcd_member|||  docker kill <container>  (of control-plane_host-1)'
+  'scale_down_hosts|||  docker service scale {control-plane_host-2,control-plane_host-3}=0'
+  'stop_database_containers||  [if the Swarm has no leader]|  docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)'
+  'stop_database_containers||  [if the Swarm has no leader]|  docker kill <container>  (once its Postgres has stopped)'
+  'record_phase_1_complete|||  docker node update --availability active --label-add plan.recovery=<recovery> <node>'
+  'prepare_snapshot||  [rarely, if a backup is restored]|  etcd --data-dir %{RUN_DIR}/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]'
+)
+declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
+
+# ---- main: the preflight checks, then the steps.
+
+# Requires that --save-plan is given only to a dry run that makes a new plan.
+preflight() {
+  if [[ -n "${OPTIONS['--save-plan']:-}" && -n "${OPTIONS[--apply]:-}${OPTIONS[--plan]:-}" ]]; then
+    die 64 '--save-plan only saves a plan, so it does not go with --apply or --plan' 'leave one of them out'
+  fi
+  require_commands jq
+  require_place_for_plan
+  use_plan_id_of_current_recovery
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then load_saved_plan; else make_new_plan; fi
+  require_fencing
+  if [[ -n "${OPTIONS[--plan]:-}${HAS_WAITED:-}" ]]; then require_plan_up_to_date; fi
+  use_facts_of_plan
+  if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then save_restore_plan "${SCRATCH}/restore-plan.json"; fi
+}
+
+apply() {
+  if is_planned save-snapshot; then
+    step "1.1, 1.2 Save and verify a snapshot of ${DATA_DIR}/etcd" prepare_snapshot
+  elif is_planned take-backup; then
+    # Rarely: a backup is restored
+    step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
+  fi
+  # Reviving the Swarm (--force-new-cluster) takes this host's databases down until phase 4, so the steps that are slow
+  # or may fail come first.
+  step '1.3 Tag the Control Plane image, if this host knows it only by digest' tag_own_image
+  if is_planned stage-data; then
+    step '2.3, 2.4 Restore the snapshot next to the current data' \
+      stage_restored_data --bump-revision 1000000000 --mark-compacted
+  fi
+  require_no_new_leader
+  step '1.2 Store the restore plan' store_restore_plan
+  # Check again that no other host has begun a recovery. Another operator may have begun one since the check.
+  if is_planned keep-swarm; then
+    load_docker_info
+    require_no_other_recovery_in_swarm
+  fi
+  if is_planned revive-swarm; then
+    # When: the Swarm has no leader
+    step "1.3 Revive the Swarm with ${HOST} as its only manager" \
+      revive_swarm "${RESTORE[dockerRoot]}" "${RESTORE[revivalOptions]}"
+  fi
+  if is_planned leave-swarm; then run_rare_step new-swarm leave-swarm; fi
+  if is_planned create-swarm; then run_rare_step new-swarm create-swarm; fi
+  step "1.3 Stop ${SERVICE}" stop_old_etcd_member
+  step "1.3 Keep the other servers stopped: ${OTHER_SERVERS[*]}" scale_down_hosts "${OTHER_SERVERS[@]}"
+  if is_planned revive-swarm; then
+    # When: the Swarm has no leader
+    step '1.3 Shut down Postgres on this host, before Docker kills it' stop_database_containers
+  fi
+  if is_planned set-address; then run_rare_step new-address set-address; fi
+  if is_planned install-credentials; then run_rare_step from-backup install-credentials; fi
+  step '1.3 Mark the recovery as in progress, and record that the plan has been applied' record_phase_1_complete
+}
+
+describe_consequences() {
+  if is_planned revive-swarm || is_planned leave-swarm; then add_irreversible_effect "every container on ${HOST} restarts"; fi
+}
+
+# Requires that check.sh passes, and takes its plan.
+make_new_plan() {
+  run_check
+  mv -- "${SCRATCH}/checked.json" "${SCRATCH}/restore-plan.json"
+  load_restore_plan "${SCRATCH}/restore-plan.json" 'run this script again'
+  RUN_DIR="plan-recovery/${RESTORE[recovery]}"
+}
+
+# Requires that a saved plan is intact, is meant for this host, is less than an hour old, and fits this run's options.
+load_saved_plan() {
+  local file="${OPTIONS[--plan]}" fix='save a new plan with --save-plan FILE'
+  local flag
+  load_restore_plan "${file}" "${fix}"
+  cat -- "${file}" >"${SCRATCH}/restore-plan.json"
+  RUN_DIR="plan-recovery/${RESTORE[recovery]}"
+  for flag in "${PLAN_FLAGS[@]}"; do
+    if [[ -n "${OPTIONS["${flag}"]:-}" && "${OPTIONS["${flag}"]}" != "${RESTORE["${flag}"]:-}" ]]; then
+      die 64 "${flag} differs from the plan in ${file}" "leave it out, or ${fix}"
+    fi
+    OPTIONS["${flag}"]="${RESTORE["${flag}"]:-}"
+  done
+  load_record_of_phase_1
+  if [[ "${APPLIED_PLAN}" == "${RESTORE[checksum]}" ]] && ! is_recovery_abandoned; then
+    if ! has_started_restored_cluster; then require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"; fi
+    exit_already_done
+  fi
+  require_unexpired_plan 'the check' "${RESTORE[uptime]}" "${fix}"
+}
+
+# Requires that check.sh still passes, and finds the same facts, if time has passed since it made the plan.
+require_plan_up_to_date() {
+  run_check
+  require_same_facts "${SCRATCH}/restore-plan.json" "${SCRATCH}/checked.json"
+}
+
+# The check leaves its plan in the scratch directory as checked.json, next to the backup that it has opened, if any.
+run_check() {
+  local given
+  local -a options=()
+  given=$(list_given_options --fenced --identity "${PLAN_FLAGS[@]}")
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  if ! is_dry_run; then options+=(--skip-snapshot); fi
+  if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then options+=(--skip-forecast); fi # nobody would read it
+  rm -rf -- "${SCRATCH:?}/backup"
+  EXIT_HOOKS+=(record_evidence_of_refused_check)
+  run_part_of_phase check.sh --host "${HOST}" "${options[@]}" >&3
+  if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # the check has found nothing to plan
+}
+
+# An exit hook. If the check has refused because another server has a leader, saves that for the next check.
+record_evidence_of_refused_check() {
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then record_leader_elsewhere "$(<"${SCRATCH}/leader-seen")"; fi
+}
+
+# Requires that the etcd credentials can be read. Also sets the variables that the steps share with the check.
+use_facts_of_plan() {
+  local host state revision
+  declare -gA STATE_OF=() REVISION_OF=()
+  for host in "${SERVERS[@]}"; do
+    read -r state revision <<<"${RESTORE["server:${host}"]}"
+    STATE_OF["${host}"]="${state}" REVISION_OF["${host}"]="${revision}"
+  done
+  BACKUP_FILE="${RESTORE[backupFile]:-}" BACKUP_REVISION="${RESTORE[backupRevision]:-0}"
+  if is_planned install-credentials; then require_login "${SCRATCH}/backup"; else require_login "${DATA_DIR}"; fi
+}
+
+# The plan is stored before etcd is stopped, because a later check can then only inherit what this one has observed.
+store_restore_plan() {
+  local effects
+  if is_planned repeat-phase-3; then run rm -f -- "${RUN_DIR}"/{"rewrite.${HOST}",*-"rewrite-on-${HOST}.sh"}.done; fi
+  run write_file "${RUN_DIR}/restore-plan.json" <"${SCRATCH}/restore-plan.json"
+  record_event plan checksum="${RESTORE[checksum]}" rule="${RESTORE[rule]}" steps="${RESTORE[steps]}"
+  if [[ -z "${OPTIONS[--plan]:-}" ]]; then return 0; fi
+  effects=$(jq -c '.effects[] | {event: "confirmed", subject, effect: .kind, outcome: .text}' "${SCRATCH}/restore-plan.json")
+  record_events "${effects}"
+}
+
+stop_old_etcd_member() {
+  if is_planned create-swarm; then load_docker_info; fi
+  require_startable_service
+  begin_or_resume_recovery
+  record_event decisions hosts="${RESTORE[decisions]}"
+  run write_file "${RUN_DIR}/fates" <<<"${RESTORE[decisions]}"
+  stop_service
+  if is_planned save-snapshot; then require_snapshot_up_to_date; fi
+}
+
+record_phase_1_complete() {
+  flag_recovery_in_progress "${RUN_DIR##*/}"
+  record_applied_plan
+}
+
+# ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
+# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
+# one step omits its conditions, because a dry run shows a step only when they are met.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
+# yet is printed by its name. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# Sets: COPIED_DIGEST, ETCD_PID, EXIT_HOOKS, IS_SNAPSHOT_VERIFIED
+# State in $RUN_DIR: copy, etcd.log, half, new, revision, saving.db, snapshot.db, source, source-member
+
+# == snapshot.sh
+
+# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
+# files `revision` and `source` next to it record its revision and where it came from.
+prepare_snapshot() {
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=0 report backups
+  EXIT_HOOKS+=(remove_working_copies)
+  remove_working_copies
+  run mkdir -p -- "${RUN_DIR}"
+  if is_planned save-snapshot; then
+    # When: no backup is restored
+    snapshot_local_etcd_data "${candidate}"
+    report=$(get_snapshot_status "${candidate}")
+    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_of_unusable_data "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
+  fi
+  # If the plan has both steps, the check could not tell for certain which is newer, and the higher revision wins.
+  if is_planned take-backup && ((BACKUP_REVISION > revision)); then
+    run_rare_step from-backup take-backup
+    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
+  fi
+  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
+  # the same script need not verify the checksum again.
+  # shellcheck disable=SC2034  # not every script restores
+  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
+  require_highest_revision "${revision}"
+  if is_planned save-snapshot; then
+    backups=$(list_backups_in_plan)
+    if [[ -z "${RESTORE[--from]:-}" ]]; then require_no_newer_backup "${revision}" "${backups}"; fi
+    report_possible_etcd_data_loss "${revision}"
+  fi
+
+  # The snapshot is about to be replaced, so delete the restored data and the progress of any earlier attempt.
+  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
+  run write_file "${RUN_DIR}/revision" <<<"${revision}"
+  if [[ "${origin}" != "${DATA_DIR}/etcd" ]]; then
+    run write_file "${RUN_DIR}/source-member" <<<"${RESTORE[backupMember]:-}"
+  fi
+  run write_file "${RUN_DIR}/source" <<<"${origin}"
+}
+
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
+
+list_backups_in_plan() {
+  jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
+}
+
+# Exits because etcd cannot use this host's data, and offers the backups that the check has found.
+# Rarely: this host's data cannot be used
+die_of_unusable_data() {
+  local problem="$1"
+  local backups
+  backups=$(list_backups_in_plan)
+  die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
+}
+
+# == salvage.sh
+
+# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
+# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
+# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
+snapshot_local_etcd_data() {
+  local file="$1"
+  local copy="${RUN_DIR}/copy"
+  copy_leaderless_etcd_data "${copy}"
+  # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
+  until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    --force-new-cluster; do
+    skip_newest_raft_snapshot "${copy}"
+  done
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_etcd_servers_in_inventory; fi
+  require_no_local_corrupt_alarm
+  shut_down_temporary_etcd
+  run mv -T -- "${copy}/member/snap/db" "${file}"
+  run append_checksum "${file}"
+  run rm -rf -- "${copy:?}"
+}
+
+# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
+# sends itself SIGTERM again, so status 143 also means success.
+shut_down_temporary_etcd() {
+  local status=0 terminated=143
+  kill -TERM "${ETCD_PID}" 2>/dev/null || true
+  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' \
+    'restore a backup instead: bash recover.sh --from FILE' exited probe_process "${ETCD_PID}"
+  wait "${ETCD_PID}" 2>/dev/null || status=$?
+  ETCD_PID=''
+  if ((status != 0 && status != terminated)); then
+    die 75 "the temporary etcd did not shut down cleanly: status ${status}" \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free disk space, then run this script again"
+  fi
+}
+
+probe_process() {
+  local pid="$1"
+  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
+}
+
+append_checksum() {
+  local file="$1"
+  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
+    && flush_to_disk "${file}"
+}
+
+# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
+# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
+copy_leaderless_etcd_data() {
+  local copy="$1"
+  local digest stop_command
+  for _ in 1 2 3; do
+    COPIED_DIGEST=$(get_data_digest etcd)
+    run rm -rf -- "${copy:?}"
+    run cp -a --reflink=auto -- etcd "${copy}"
+    digest=$(get_data_digest etcd)
+    if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  done
+  stop_command=$(get_stop_command)
+  die 75 'etcd/ kept changing while it was being copied' \
+    "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
+}
+
+# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
+# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
+# Any other failure ends the script.
+skip_newest_raft_snapshot() {
+  local copy="$1"
+  local failure newest
+  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
+  require_etcd_error_about_data "${failure}"
+  newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
+  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
+    die_of_unusable_data "etcd cannot read this host's data: ${failure}"
+  fi
+  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
+  run mv -- "${newest}" "${newest}.aside"
+}
+
+# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
+# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
+require_etcd_servers_in_inventory() {
+  local root keys key host mode
+  root=$(get_etcd_key_prefix)
+  keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
+  for key in ${keys}; do
+    host="${key##*/}"
+    if is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    mode=$(get_control_plane_etcd_value "/hosts/${host}" | jq -r '.etcd_mode // ""')
+    # Old releases record no mode, so the inventory's word counts for a host that it lists.
+    if [[ -z "${mode}" ]] && is_one_of "${host}" "${HOSTS[@]}"; then continue; fi
+    if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${host}"; fi
+  done
+}
+
+# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
+# which the restore changes, and phase 3 disarms every alarm. An alarm that names no member puts the data of every server
+# in doubt, so the operator may still choose this host's.
+require_no_local_corrupt_alarm() {
+  local alarms member
+  if ! alarms=$(retry_once etcdctl_timed alarm list); then
+    shut_down_temporary_etcd # this reports the error if etcd has crashed
+    die 75 'could not list the alarms of the temporary etcd' 'run this script again'
+  fi
+  if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
+  member=$(get_decimal_member_id "${HOST}")
+  if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
+    die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
+      'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
+  elif may_be_corrupt "${member}" "${alarms}" && [[ -z "${RESTORE[--from]:-}" ]]; then
+    die 78 "etcd has a CORRUPT alarm, and could not tell which member's data is wrong" \
+      "restore a backup from before the alarm with --from FILE. To use this host's data anyway, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+  fi
+}
+
+report_possible_etcd_data_loss() {
+  local revision="$1"
+  local discarded
+  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
+  report_data_loss 'At risk' "any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
+}
+
+# Exits if etcd/ has advanced since it was copied. That happens if the cluster briefly regains quorum before the Control
+# Plane is stopped.
+require_snapshot_up_to_date() {
+  local digest revision
+  digest=$(get_data_digest etcd)
+  if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  if ! revision=$(get_snapshot_revision etcd/member/snap/db); then
+    die 75 'could not read whether etcd/ has advanced since it was copied' 'run this script again'
+  fi
+  if ((revision > $(<"${RUN_DIR}/revision"))); then stop_for_new_check "etcd/ has advanced to revision ${revision}"; fi
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+#
+# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECOVERY_ID, RESTORE
+# State in $RUN_DIR: before, id, prepare
+# State in plan-recovery/, on disk or in etcd: seal
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_restored_data_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+
+# == swarm/service.sh
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
+# killing the container is then enough, because nothing restarts it.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
+# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
+require_startable_service() {
+  local service container
+  service=$(docker_retry service inspect "${SERVICE}")
+  container=$(jq_describe_planned_container -c <<<"${service}")
+  require_container_matches_inventory "${container}"
+  require_placement_matches_host "${service}"
+}
+
+require_container_matches_inventory() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_data_dir_matches_inventory "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
+}
+
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_data_dir_matches_inventory() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+require_ports_match_inventory() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_mount_covering_data_dir() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  # Change: docker service scale ${SERVICE}=0
+  run docker_retry service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
+  kill_containers
+}
+
+# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
+# it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_pending_swarm_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0" || return
+    echo scheduled
+  fi
+}
+
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
+}
+
+# Sets the label plan.recovery on this Swarm node, which tells other hosts that a recovery is in progress here.
+flag_recovery_in_progress() {
+  local recovery="$1"
+  local node
+  node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
+  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
+
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS
+
+# == etcd-server.sh
+
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  log_change "etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  local log_file="$1"
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
+}
+
+# Exits unless the error with which a temporary etcd has failed (see get_etcd_failure) is evidence against its data.
+require_etcd_error_about_data() {
+  local failure="$1"
+  local files='wal|snap|database|backend|bucket|raft|member|version'
+  local damage='panic|fault address|crc|checksum|corrupt|marshal|eof|out of range'
+  if [[ -z "${failure}" ]]; then
+    die 75 'the temporary etcd exited without reporting an error' \
+      'check the free memory, and dmesg for a process that was killed; then run this script again'
+  elif is_out_of_resources_error "${failure}"; then
+    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
+      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+  elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
+    die 75 "the temporary etcd failed: ${failure}" \
+      'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'
+  fi
+}
+
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+get_snapshot_revision() {
+  local file="$1"
+  local report
+  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
+  jq -ne 'input.revision | numbers' <<<"${report}"
+}
+
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(get_file_size "${file}") || return
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: HAS_WAITED, OPTIONS
+# State in plan-recovery/, on disk or in etcd: leader-seen
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
+require_server_in_inventory() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory as a server and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local running host first=''
+  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
+  running=$(get_other_servers_in_state running)
+  for host in ${running}; do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == alarms.sh
+# etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
+# names none if etcd cannot tell which member is wrong.
+
+# Prints the ID of a server's etcd member as an alarm spells it.
+get_decimal_member_id() {
+  local host="$1"
+  local id
+  id=$(get_members | awk -v name="${host}" '$4 == name "" { print $1 }')
+  [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
+}
+
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. An empty ID stands
+# for a member that is not known.
+may_be_corrupt() {
+  local member="$1" alarms="$2"
+  local alarm
+  while IFS= read -r alarm; do
+    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
+    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
+      return 0
+    fi
+  done <<<"${alarms}"
+  return 1
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
+# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+get_snapshot_status() {
+  local file="$1"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_output_allowing_failure "^[12] .*(${header}|${content})" \
+    with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
+# unique: a rebuilt machine counts from 1 again.
+generate_recovery_id() {
+  local random
+  random=$(openssl rand -hex 6)
+  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
+}
+
+# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
+begin_or_resume_recovery() {
+  if has_marker_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  create_recovery_dir
+}
+
+is_recovery_dir_current() {
+  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
+
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
+create_recovery_dir() {
+  local directory suffix
+  if is_recovery_dir_current; then return; fi
+  if has_marker_file id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in_state() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == backups.sh
+# Compares this host's data with its backups. `backups` has a line from list_backups for each, highest revision first.
+
+# Refuses to restore a revision if a backup on this host has a higher one, as after a disk was restored from an image.
+# The backup is not chosen automatically, because it could also come from a recovery that was rolled back.
+require_no_newer_backup() {
+  local restored="$1" backups="$2"
+  local revision created path age
+  while IFS=$'\t' read -r revision created path; do
+    if [[ "${revision}" == 'unknown' ]]; then
+      warn "could not read the revision of ${path}, so that backup is not considered"
+    elif [[ -n "${path}" ]] && ((revision > restored)); then
+      age=$(get_age "${created}")
+      info "To give up the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+      die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
+        "restore the backup: bash recover.sh --from ${path@Q}"
+    fi
+  done <<<"${backups}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP
+
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
+# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
+# only a warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
+# because the operator may have pulled that image for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # When: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if run docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == restore.sh
+
+# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+stage_restored_data() {
+  local -a restore_options=("$@")
+  local staging="${RUN_DIR}/half"
+  run rm -rf -- "${staging:?}"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
+  set_restored_data_owner "${staging}"
+  run flush_tree_to_disk "${staging}"
+  run mv -T -- "${staging}" "${RUN_DIR}/new"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == guards.sh
+# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
+# changes a decision: only a new check does that.
+
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
+# may have restored quorum.
+require_no_new_leader() {
+  local has_leader
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'yes' ]]; then
+    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == revival.sh
+
+require_no_other_recovery_in_swarm() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+# Makes this machine the only manager. `option_list` is from list_revival_options.
+revive_swarm() {
+  local docker_root="$1" option_list="$2"
+  local is_revived='yes'
+  local -a settings
+  read -ra settings <<<"${option_list}"
+  # When: the Swarm has other nodes that may have survived
+  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
+  close_manager_connections "${docker_root}"
+  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
+    is_revived='no'
+  fi
+  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
+    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
+      "make sure that ${docker_root} has room, \
+systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
+  load_docker_info
+  # When: the Swarm has other nodes that may have survived
+  unmute_gossip
+  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
+  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
+}
+
+# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
+# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
+close_manager_connections() {
+  local docker_root="$1"
+  local port
+  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
+    "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
+  run ss --kill --tcp state established "sport = :${port}" || true
+}
+
+# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
+# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
+# Swarm's restart delay elapse during phases 2 to 4.
+stop_database_containers() {
+  local containers
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
+  query_each_in_parallel "${containers}" stop_database_container
+}
+
+# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
+# container. The wait is short, because the other databases are down meanwhile.
+# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
+# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
+# and a primary that has written its shutdown checkpoint has no WAL to replay.
+stop_database_container() {
+  local id="$1"
+  local status=0 not_running=3
+  local is_replica='test -e /opt/pgedge/data/pgdata/standby.signal'
+  local is_shut_down='LC_ALL=C pg_controldata | grep -q "state: *shut down"'
+  local stop='for second in 1 2; do pg_ctl stop --mode fast --timeout 1 && break;'
+  stop+=" if ${is_replica} || ${is_shut_down}; then pg_ctl stop --mode immediate --timeout 1; break; fi; done"
+  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate if a replica hangs, or a primary after its checkpoint)
+  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c "${stop}; pg_ctl status" || status=$?
+  # Change: docker kill <container> (once its Postgres has stopped)
+  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # the container may have just exited
+}
+
+# == gossip.sh
+# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
+# databases off from those on other hosts for up to 90 s.
+#
+# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
+# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
+# announcement.
+
+# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
+# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
+mute_gossip() {
+  if ! has_port_routing_rule_support; then return 0; fi
+  EXIT_HOOKS+=(unmute_gossip)
+  if is_gossip_muted; then return 0; fi
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
+# port, and would drop every packet.
+has_port_routing_rule_support() {
+  local release
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
+}
+
+unmute_gossip() {
+  if ! is_gossip_muted; then return 0; fi
+  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
+  run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
+}
+
+# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
+# earlier script that was killed may have left the rule behind.
+is_gossip_muted() {
+  local rules
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# == swarm/power-cut.sh
+
+# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
+# Swarm would not start the service here. Takes the output of "docker service inspect".
+require_placement_matches_host() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_hostname_constraints_met "${constraints}"
+}
+
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# == swarm/gate.sh
+
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+scale_down_hosts() {
+  local deployed host
+  local -a scales=()
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  # Change: docker service scale ${SERVICE_OF[$@]}=0
+  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == phases.sh
+# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+
+record_applied_plan() {
+  local original digest uptime
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  run write_file "${RUN_DIR}/prepare.${HOST}.done" <<<"${RESTORE[checksum]} ${uptime} ${digest}"
+  # If an earlier release has left its own record, that no longer describes this host.
+  if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 5. State ========================================================================================================
+
+# == restore-plan.sh
+# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+
+# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+# Requires that --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
+require_place_for_plan() {
+  local file="${OPTIONS['--save-plan']:-}"
+  if [[ -z "${file}" ]]; then
+    return 0
+  elif [[ ! -e "${file}" ]]; then
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
+  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '^ *"format": "restore-plan/1",' -- "${file}"; }; then
+    die 64 "${file} exists, and is not a restore plan" 'name another file'
+  fi
+}
+
+save_restore_plan() {
+  local plan="$1"
+  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
+}
+
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
+# uptime. `event` is what happened at that uptime.
+require_unexpired_plan() {
+  local event="$1" since="$2" fix="$3"
+  local uptime
+  uptime=$(get_uptime)
+  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 "this machine has rebooted since ${event}" "${fix}"
+  elif ((uptime - since >= 3600)); then
+    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
+  fi
+}
+
+# == run-directory.sh
+
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+    echo finished
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
+    echo started
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# == read-restore-plan.jq
+
+# Reads a restore plan. Prints it without its checksum, and then a line NAME VALUE for each field that the phases use.
+jq_read_restore_plan() {
+  jq '
+    [inputs] | select(length == 1)[0]
+    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
+      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
+      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
+      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
+      + (.facts.orchestrator | del(.settings))
+      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
+      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+}
+
+# == phases.sh
+
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# shellcheck disable=SC2034  # no script reads all of these
+load_record_of_phase_1() {
+  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
+  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
+  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == guards.sh
+
+# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
+# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
+# is making a plan that is meant to be applied.
+record_leader_elsewhere() {
+  local revision="$1"
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
+# Exits unless a new check has found the same facts as the one that made the plan. Both arguments are files with plans.
+require_same_facts() {
+  local old_plan="$1" new_plan="$2"
+  local change
+  change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
+  if [[ -n "${change}" ]]; then stop_for_new_check "${change}"; fi
+}
+
+# Ends phase 1 because its plan is out of date. An interactive recover.sh then makes a new plan, and asks again.
+stop_for_new_check() {
+  local change="$1" fix='run this script again'
+  if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. It keeps the work done so far'; fi
+  die 75 "this has changed since the check: ${change}" "${fix}"
+}
+
+# == fencing.sh
+# No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
+
+# Requires that the operator confirms that each unreachable server is off. The plan lists those servers, but never
+# confirms that, because one may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
+require_fencing() {
+  local servers="${RESTORE[fence]:-}" host
+  local -a unconfirmed=()
+  for host in ${servers}; do
+    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
+  done
+  if ((${#unconfirmed[@]} == 0)); then
+    return
+  elif is_dry_run && can_prompt_operator; then
+    request_prompt_for_option --fenced "${unconfirmed[*]}"
+  elif is_dry_run; then
+    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${servers// /,}"
+  else
+    confirm_fencing "${unconfirmed[*]}" "add --fenced ${servers// /,}"
+    OPTIONS[--fenced]="${servers// /,}" HAS_WAITED='yes'
+  fi
+}
+
+# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
+# Several servers in one zone are confirmed together, by the name of that zone.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local groups group name host machines verb pronoun question
+  local -a questions
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  groups=$(group_hosts_by_zone "${servers}")
+  mapfile -t questions <<<"${groups}"
+  for group in "${questions[@]}"; do
+    name="${group%% *}" machines='' verb='Is' pronoun='it'
+    for host in ${group#* }; do
+      if [[ -n "${machines}" ]]; then machines+=' and ' verb='Are' pronoun='them'; fi
+      machines+="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    done
+    question="${verb} ${machines} powered off or isolated, with nobody else recovering ${pronoun}? To confirm, type ${name}:"
+    if ! ask_to_confirm "${name}" "${question}"$'\n'; then
+      die 78 "${name} is not confirmed as fenced" "power ${pronoun} off or isolate ${pronoun}, then ${retry}"
+    fi
+  done
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == zones.sh
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
+# bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
+
+# Prints one line for each zone that has several of the given hosts: ZONE HOST HOST... Every other host gets a line of
+# its own, HOST HOST. No zone is named like a host. Without plan.json, no host has a zone.
+group_hosts_by_zone() {
+  local hosts="$1"
+  local plan="${SELF%/*}/plan.json"
+  if [[ ! -f "${plan}" ]]; then plan='/dev/null'; fi
+  jq_group_by_zone -rn --arg hosts "${hosts}" "${plan}"
+}
+
+# == group-by-zone.jq
+
+# Reads a plan, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups are
+# in the order of their first hosts.
+jq_group_by_zone() {
+  jq '
+    ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
+    | $hosts / " " | to_entries | group_by($zone_of[.value] // .value) | sort_by(.[0].key)[] | map(.value)
+    | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == compare-facts.jq
+
+# Reads two restore plans, and describes the first fact in which they differ. The time is not compared, and neither are
+# the databases, which are read from data that is compared, and only for the forecast.
+jq_compare_facts() {
+  jq '
+    def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
+
+    [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]
+    | first(
+      (select($old.progress != $new.progress or $old.earlier != $new.earlier) | "a recovery script has run on this host"),
+      ([$old, $new | .servers + .clients] | transpose[]
+        | select(.[0].state != .[1].state or .[0].revision != .[1].revision)
+        | "\(.[0].id) was \(.[0] | describe_host), and is now \(.[1] | describe_host)"),
+      (($old | keys[]) as $name | select($old[$name] != $new[$name])
+        | "the fact \"\($name)\" was \($old[$name] | tojson), and is now \($new[$name] | tojson)"))' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Requires that the etcd credentials in a directory can be read, and logs etcdctl in with them. This is for a script
+# that directly follows the check or a phase, which has examined them in full.
+require_login() {
+  local directory="$1"
+  if ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
+  fi
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 9. Restore ======================================================================================================
+
+# == backups.sh
+
+# Exits because this host's etcd data cannot be used, and offers the best of the alternatives. `file_revision` is that of
+# its database file, if the file is intact.
+die_offering_backups() {
+  local problem="$1" backups="$2" file_revision="$3"
+  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
+  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
+  # any backup.
+  if [[ -n "${file_revision}" ]]; then
+    info "Database file: revision ${file_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then best="${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
+}
+
+# #### Helpers #########################################################################################################
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle with this script's common options, and exits if it fails.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs the check or a script in rare/. These share the scratch directory of the phase, so that a backup is opened, and
+# its key asked for, only once.
+run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Has a script in rare/ take one of its steps, or list that step in a dry run.
+run_rare_step() {
+  local name="$1" step="$2"
+  run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+}
+
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
+}
+
+# == consequences.sh
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
+
+# Makes recover.sh repeat the dry run and its prompt.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
+# == data-directory.sh
+
+get_nearest_existing_directory() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# == events.sh
+# Records what a script does as events, from which `plan record` builds the post-mortem.
+#
+# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
+# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+
+# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
+# start than the flush takes.
+record_event() {
+  local kind="$1" fields=("${@:2}")
+  local field value event="{\"event\":\"${kind}\""
+  for field in "${fields[@]}"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  record_events "${event}}"
+}
+
+# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
+# that is refused, records nothing.
+record_events() {
+  local events="$1"
+  local event
+  if [[ -n "${EVENT_QUEUE:-}" ]]; then
+    printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
+    return 0
+  fi
+  # The colon after the script's name tells an event from a message that happens to look like one.
+  while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
+  flush_to_disk "${LOG_FILE}" || true
+  # An error may quote the rows of a database, and more people can read syslog than this log.
+  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+} 2>/dev/null
+
+# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
+# a variable would miss the changes of subshells.
+log_change() {
+  local command="$1"
+  debug "run: ${command}"
+  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+}
+
+# Tells the operator that data is lost or at risk, and records it.
+report_data_loss() {
+  local label="$1" text="$2"
+  info "${label}: ${text}"
+  record_event loss text="${text}"
+}
+
+# == failures.sh
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a code etcd_failure=()
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
+    mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
+  fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+  fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
+has_match() {
+  grep -q "$@" && return 0
+  has_exit_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
+has_exit_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
+}
+
+is_out_of_resources_error() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
+}
+
+is_permission_or_io_error() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_out_of_resources_error "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
+report_unexpected_outcome() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+is_successful() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  ((status == 0))
+}
+
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  printf '%s\n' "${output}"
+}
+
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+take_lock() {
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+get_file_size() { describe_file %s "$1"; }
+
+# Flushes the contents of files, or the entries of directories, so that they survive a power cut.
+flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
+
+flush_tree_to_disk() {
+  local directory="$1"
+  with_timeout 600 find "${directory}" -exec sync --data -- '{}' +
+}
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  mkfifo -- "${SCRATCH}/heartbeat"
+  (
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    echo "$!" >"${SCRATCH}/heartbeat.pid"
+  )
+  HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
+  export PLAN_HEARTBEAT_FD
+}
+
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
+stop_heartbeat() {
+  local deadline=$((SECONDS + 3))
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+}
+
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
+# is asking, so that the script gives up its lock.
+print_still_working_notices() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
+  local list="$1" ask=("${@:2}")
+  local item others answer status=0
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  query_each_in_parallel "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
+  }
+}
+
+# == network.sh
+
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
+get_ip_addresses() {
+  local address="$1"
+  local entries not_found=2 timed_out=124
+  if ! is_host_name "${address}"; then
+    printf '%s\n' "${address}"
+  elif entries=$(call_resolver getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
+  else
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_ip_version() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
+probe_port() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  local ip_addresses ip_address state best='silent'
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
+
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
+http_request() {
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
+}
+
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
+# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
+# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+is_http_or_network_error() {
+  local status="$?"
+  case "${status}" in
+    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
+    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
+    35 | 51 | 60) ;;                       # a failed TLS handshake
+    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
+    *) return "${status}" ;;
+  esac
+}
+
+# == options.sh
+
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
+  case "${placeholder}" in
+    *FILE | DIRECTORY) # made absolute, because the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD%/}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
+# == output.sh
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  if has_session_dropped; then return 0; fi
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
+inform_once() {
+  local text="$1"
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
+warn() {
+  local text="$1"
+  inform_once "WARNING: ${text}"
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Tells recover.sh to prompt the operator for an option after this script has exited.
+request_prompt_for_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
+
+# If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
+# prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
+exit_to_prompt_for_option() {
+  local problem="$1" flag="$2" suggestion="$3"
+  if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  info "${problem}"
+  request_prompt_for_option "${flag}" "${suggestion}"
+  exit 78
+}
+
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
+advise() {
+  local text="$1"
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
+}
+
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+report_error() {
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
+  info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
+}
+
+# == processes.sh
+# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
+stop_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# == prompts.sh
+
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local question status=0
+  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  if [[ -n "${SHARED_SCRATCH:-}" ]]; then
+    exec {question}>"${SHARED_SCRATCH}/question"
+    echo "${BASHPID}" >&"${question}"
+    take_lock 10 "${question}" || return
+  fi
+  notify_heartbeat "question ${BASHPID}"
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  if [[ -n "${question:-}" ]]; then exec {question}>&-; fi
+  return "${status}"
+}
+
+# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
+# like an operator who is thinking, so only the operator can end that script.
+require_no_open_question() {
+  local file question
+  for file in /dev/shm/plan.*/question; do
+    if [[ ! -s "${file}" ]]; then continue; fi
+    exec {question}<"${file}"
+    if ! take_lock 0 "${question}"; then
+      die 75 'another recovery script on this machine is waiting for an answer' \
+        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+    fi
+    exec {question}<&-
+  done
+}
+
+# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
+ask_to_confirm() {
+  local word="$1" prompt="$2"
+  local typed
+  printf '%s' "${prompt}" >&3
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_answer_no "${typed}"; do
+    printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
+  done
+  [[ "${typed}" == "${word}" ]]
+}
+
+is_answer_no() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# == sudo.sh
+
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_command_pattern)" || return
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_command_pattern() {
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
+}
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+find_terminal_relay() {
+  local pid="$$" own_terminal='' parent terminal
+  if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
+  while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
+    if ((terminal != ${own_terminal:=${terminal}})); then
+      export PLAN_TERMINAL_RELAY="${pid}"
+      return 0
+    fi
+    pid="${parent}"
+  done
+}
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
+
+# == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
+  return "${status}"
+}
+
+# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+}
+
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+poll_until() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
+  local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
+      next_report=$((elapsed + 12))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
+wait_for() {
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints how long ago a Unix time was, such as "3 h 12 min".
+get_age() {
+  local epoch="$1"
+  local now
+  now=$(date +%s)
+  if [[ "${epoch}" =~ ^[0-9]+$ ]] && ((epoch <= now)); then
+    echo "$(((now - epoch) / 3600)) h $(((now - epoch) / 60 % 60)) min"
+  else
+    echo unknown
+  fi
+}
+
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable name error status
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
+}
+
+# Requires that the programs that the script calls are installed.
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ---- runtime: the same in every script that can make a change
+
+main() {
+  begin_run "$@"
+  if [[ -n "${OPTIONS[--changes]:-}" ]]; then
+    show_planned_changes ''
+    exit 0
+  fi
+  preflight
+  assess_planned_effects
+  if is_dry_run; then
+    show_steps
+    exit 3
+  fi
+  if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
+  move_log_to_disk "$*"
+  record_new_addresses
+  apply
+  if is_step_of_another_script; then return 0; fi
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  advise "Done. Next: ${NEXT}"
+}
+
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+step() {
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
+  shift
+  print_review_section_title # the last step may have started another script
+  record_event step title="${title}"
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
+  if is_dry_run; then
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+  else
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
+    "$@"
+  fi
+}
+
+# The dry run of a step of another script only adds its own steps to that script's list.
+show_steps() {
+  if is_step_of_another_script; then
+    apply
+    return
+  fi
+  print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
+  apply
+  if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+}
+
+print_title() {
+  local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  print_review_section_title
+  if ! is_dry_run; then
+    info "${title}"
+  elif ! is_step_of_another_script; then
+    info "${title}: dry run"
+  fi
+}
+
+# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
+  local last
+  if ! is_run_by_recover_sh; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || has_operator_confirmed_script; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
+move_log_to_disk() {
+  local given_options="$1"
+  local queue="${EVENT_QUEUE}" login=''
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    lock_and_enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  EVENT_QUEUE=''
+  { read -r login </proc/self/loginuid || true; } 2>/dev/null
+  record_event start recovery="${RUN_DIR##*/}" arguments="${given_options}" user="${SUDO_USER:-root}" login="${login}"
+  cat -- "${SHARED_SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+  if [[ -s "${queue}" ]]; then record_events "$(<"${queue}")"; fi
+  flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
+}
+
+end_run() {
+  local status="$1"
+  local changes errors
+  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
+  record_event end status="${status}" changes="${#changes}"
+}
+
+# Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.
+begin_run() {
+  parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
+  # shellcheck disable=SC2034  # the check records no events
+  LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  : >"${ERROR_FILE}"
+  : >"${CHANGE_TALLY}"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  find_terminal_relay
+  start_heartbeat
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  require_no_busybox
+  if declare -F select_hosts >/dev/null; then select_hosts; fi
+  LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
+  print_title
+  require_commands flock
+  lock_and_enter_data_dir
+  use_bundled_tools
+  load_new_addresses .
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # the ERR trap prints this if the command fails
+  printf -v running_command '%q ' "$@"
+  log_change "${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+# Reports a command that failed unexpectedly.
+report_failed_command() {
+  local status="$1" line="$2" failed_command="$3"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  fi
+  report_failed_read "${status}" "${line}"
+}
+
+report_interrupt() {
+  local status="$1"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+clean_up() {
+  local status="$1"
+  local hook
+  trap - ERR
+  trap '' TERM # a second signal would interrupt the cleanup
+  set +e
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
+  stop_jobs
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
+  stop_heartbeat
+  end_run "${status}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+lock_and_enter_data_dir() {
+  local directory
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
+  if ! take_lock 10 "${LOCK_FD}"; then
+    require_no_open_question
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    directory="${SHARED_SCRATCH}/empty"
+  fi
+  cd -P -- "${directory}"
+}
+
+set -Eeuo pipefail
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
+umask 077
+exec 3>&1
+SELF=$(readlink -f -- "$0")
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
+TARGET=''             # the host that the script acts on, unless that is its own
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
+main "$@"

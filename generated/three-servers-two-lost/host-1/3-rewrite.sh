@@ -1,0 +1,3226 @@
+#!/usr/bin/env bash
+# host-1/3-rewrite.sh: verify that host-1 is the only voting member, and invalidate old etcd auth tokens (phase 3)
+#
+# Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
+#
+# Runs a temporary etcd on the restored data, and keeps Patroni from promoting an outdated instance because of it.
+# Run the next script straight after this one: databases are waiting for etcd.
+#
+# Options:
+#   --apply   make the changes
+#   --changes   only list the changes that this script can make
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
+#   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
+#
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   start_restored_etcd:
+#       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:4
+#       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:10
+#   block_unsafe_promotions:  [if a database node has replicas]
+#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @block_node_promotion:14
+#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:13
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:15
+#   invalidate_auth_tokens:  [if a database or a client host may have kept running]
+#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:8
+#   stop_restored_etcd:
+#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
+#   ONLY ON RARER PATHS
+#   start_restored_etcd:
+#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:10
+#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:17
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+# ---- values
+readonly SCRIPT='host-1/3-rewrite.sh'
+readonly JOB='rewrite'
+readonly PART='Restoring quorum'
+readonly NEXT='host-1/4-start.sh'
+readonly HOST='host-1'
+declare ADDRESS='192.168.104.1'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-1'
+declare API_URL='http://192.168.104.1:3000'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_HOST='host-1'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
+readonly PREPARE_SCRIPT='host-1/1-prepare.sh'
+readonly CLUSTER='acme'
+readonly PLAN_FAMILY='4e87e8d7'
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
+readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
+readonly OWNER='reference'
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
+readonly DEADLINE_TRANSFER='3600'
+readonly -a API_TLS=()
+readonly -a BUNDLED_TOOLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+declare -A ADDRESSES_OF=(
+  ['host-1']='192.168.104.1'
+  ['host-2']='192.168.104.2'
+  ['host-3']='192.168.104.3'
+)
+declare -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--changes']=''
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--wait-factor']='FACTOR'
+  ['--verbose']=''
+)
+readonly -a CHANGES=(
+  'start_restored_etcd|||  etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)'
+  'start_restored_etcd|||  etcdctl del plan-recovery  (our own key, in the Control Plane'\''s etcd)'
+  'block_unsafe_promotions||  [if a database node has replicas]|  etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)'
+  'block_unsafe_promotions||  [if a database node has replicas]|  etcdctl put plan-recovery/quarantine/<instance> ...'
+  'block_unsafe_promotions||  [if a database node has replicas]|  etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)'
+  'invalidate_auth_tokens||  [if a database or a client host may have kept running]|  etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)'
+  'stop_restored_etcd|||  {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)'
+  'start_restored_etcd|||  etcdctl defrag  [rarely, if etcd had reached its quota]'
+  'start_restored_etcd|||  etcdctl alarm disarm  [rarely, if etcd had an alarm]'
+)
+declare IRREVERSIBLE=''
+
+# ---- main: the preflight checks, then the steps.
+
+preflight() {
+  continue_current_recovery
+  exit_if_phase_done
+  require_host_and_etcd_credentials
+  require_etcd_tools 'etcd' 'etcdctl'
+  require_plan_in_force
+  require_previous_phase restore "${HOST}/2-restore.sh"
+  if is_planned invalidate-tokens; then require_no_other_cluster; else require_no_other_cluster 0.3; fi
+}
+
+apply() {
+  step "3.2 Start a temporary etcd, and verify that ${HOST} is the only voting member" start_restored_etcd
+  # When: a database node has replicas
+  step '3.2 Hold the promotion of database replicas until their data has been compared' block_unsafe_promotions
+  if is_planned move-instances; then run_rare_step new-address move-instances; fi
+  if is_planned invalidate-tokens; then
+    # When: a database or a client host may have kept running
+    step '3.2 Give running databases and client hosts 12 s to log in again' invalidate_auth_tokens
+  fi
+  step '3.3 Stop the temporary etcd, and restore the ownership of its data' stop_restored_etcd
+}
+
+# Starts a temporary etcd on the restored data. It listens only on loopback, so that no Patroni can act on that data
+# before this script has blocked unsafe promotions.
+start_restored_etcd() {
+  # Change: etcd --data-dir etcd ... --force-new-cluster ... (temporary, with clients on loopback)
+  start_temporary_etcd_on "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster
+  require_sole_voting_member
+  clear_alarms
+  # The snapshot may contain the ID of an earlier recovery. Delete that ID, so that returning hosts do not mistake it
+  # for this recovery.
+  # Change: etcdctl del plan-recovery (our own key, in the Control Plane's etcd)
+  run etcdctl_timed del plan-recovery
+}
+
+# Makes running etcd clients, such as Patroni, log in again. An old auth token contains a raft index that the restored
+# etcd may take months to reach. etcd waits for that index instead of rejecting the token, which leaves databases
+# read-only. An etcd that uses JWT tokens rejects the old tokens at once, so this function runs such an etcd for a short
+# time. That etcd listens on all interfaces, like the Control Plane's.
+invalidate_auth_tokens() {
+  stop_temporary_etcd
+  head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
+  # Change: etcd --data-dir etcd ... --auth-token ... (temporary, with clients on all interfaces)
+  start_temporary_etcd_on "https://0.0.0.0:${RECOVERY_ETCD##*:}" "${RECOVERY_ETCD}" \
+    --auth-token "jwt,sign-method=HS256,priv-key=${SCRATCH}/jwt.key,ttl=10m"
+  run sleep 12
+}
+
+start_temporary_etcd_on() {
+  local failure
+  if ! start_temporary_etcd "${RUN_DIR}/etcd.log" etcd "$@"; then
+    failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
+    die 78 "etcd exited on the restored data${failure:+: }${failure:- without reporting an error}" \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log, then run this script again, or roll back with rollback.sh"
+  fi
+}
+
+# Disarms etcd's alarms. A restored snapshot keeps the old cluster's alarms, and etcd rejects writes while one is
+# active.
+clear_alarms() {
+  local alarms
+  alarms=$(etcdctl_timed alarm list)
+  if [[ "${alarms}" == *CORRUPT* ]]; then require_restored_backup_not_corrupt "${alarms}"; fi
+  # Rarely: etcd had reached its quota
+  if [[ "${alarms}" == *NOSPACE* ]]; then
+    info 'etcd had reached its quota: defragmenting it and disarming the alarm'
+    # Change: etcdctl defrag
+    run etcdctl_within "${DEADLINE_TRANSFER}" defrag
+  fi
+  if [[ "${alarms}" == *CORRUPT* ]]; then
+    warn "disarming a CORRUPT alarm: the old members had different data. Check the databases' specs afterwards"
+  fi
+  # Rarely: etcd had an alarm
+  # Change: etcdctl alarm disarm
+  if [[ -n "${alarms}" ]]; then run etcdctl_timed alarm disarm; fi
+}
+
+stop_restored_etcd() {
+  stop_temporary_etcd
+  set_restored_data_owner etcd
+}
+
+# ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
+# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
+# one step omits its conditions, because a dry run shows a step only when they are met.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
+# yet is printed by its name. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, HAS_LEADER_OF, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == etcd-server.sh
+
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  log_change "etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  local log_file="$1"
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
+}
+
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+require_sole_voting_member() {
+  local voters
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
+      "roll back with rollback.sh, then start again with ${PREPARE_SCRIPT}"
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# State in $RUN_DIR: source, source-member
+
+# == snapshot.sh
+
+# Refuses a restored backup that contains a CORRUPT alarm about the member from which it was taken. Only a running etcd
+# can list the alarms, so phase 3 makes this check. A bare snapshot, or an archive of an earlier release, does not say
+# which member that was, so any such alarm counts.
+require_restored_backup_not_corrupt() {
+  local alarms="$1"
+  local source member=''
+  source=$(<"${RUN_DIR}/source")
+  if [[ "${source}" == "${DATA_DIR}/etcd" ]]; then return 0; fi # phase 1 has checked this host's own data
+  if [[ -e "${RUN_DIR}/source-member" ]]; then member=$(<"${RUN_DIR}/source-member"); fi
+  if may_be_corrupt "${member}" "${alarms}"; then
+    die 78 "${source} contains a CORRUPT alarm that may be about its own data" \
+      "roll back with rollback.sh, then recover from a server's own data, or from a backup that was taken before the alarm"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == alarms.sh
+# etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
+# names none if etcd cannot tell which member is wrong.
+
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. An empty ID stands
+# for a member that is not known.
+may_be_corrupt() {
+  local member="$1" alarms="$2"
+  local alarm
+  while IFS= read -r alarm; do
+    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
+    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
+      return 0
+    fi
+  done <<<"${alarms}"
+  return 1
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# State in $RUN_DIR: nodes
+# State in plan-recovery/, on disk or in etcd: holds, quarantine
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Applies the restore plan's rule for promotions to each node with replicas. Under `hold-all`, every node is held. Under
+# `keep-primaries`, a node is held unless its primary is on a host that the check has found to have kept running.
+block_unsafe_promotions() {
+  local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
+  lost_hosts="${lost_hosts// /,}"
+  nodes=$(get_nodes_with_replicas)
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  if ! has_marker_file nodes; then record_restored_leaders <<<"${nodes}"; fi
+  while read -r node; do
+    leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
+    if [[ "${RESTORE[rule]}" == 'hold-all' ]]; then
+      block_node_promotion "${node}" ''
+    elif is_listed "${leader_host:-none}" "${RESTORE[runningHosts]}"; then
+      quarantine_lost_replicas "${node}" "${lost_hosts}"
+    elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
+      block_node_promotion "${node}" "${lost_hosts}"
+    fi </dev/null
+  done <<<"${nodes}"
+}
+
+# Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
+# backup may be out of date, so after restoring one the primaries are saved as unknown.
+record_restored_leaders() {
+  local nodes
+  if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
+  run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
+}
+
+# Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
+# plan's lost hosts as fenced, because a later promotion need not wait for those, as in an ordinary failover.
+# If Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can
+# confirm that the primary is gone.
+block_node_promotion() {
+  local node="$1" fenced_hosts="$2"
+  local scope record
+  scope=$(jq -r .scope <<<"${node}")
+  record=$(jq -c --arg hosts "${fenced_hosts}" \
+    'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
+  write_promotion_hold_file "${scope}"
+  # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
+  # again, so from then on the member keys show which instances are really running.
+  # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
+  run etcdctl_timed txn <<END
+
+put plan-recovery/holds/${scope} ${record}
+put /patroni/${scope}/leader plan-recovery-hold
+del /patroni/${scope}/failover
+del --prefix /patroni/${scope}/members/
+
+
+END
+  info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
+}
+
+# Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
+# etcd is down.
+write_promotion_hold_file() {
+  local scope="$1"
+  run mkdir -p -- plan-recovery/holds
+  run touch -- "plan-recovery/holds/${scope}"
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_etcd_state_under_key_root() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# == list-replicated-nodes.jq
+
+# Reads the etcd keys that read_etcd_database_state prints. Prints an object for each database node that has replicas,
+# or whose promotion is blocked by a hold. Its fields include:
+#   leader        the name in Patroni's leader key, or null
+#   timeline      the highest timeline that Patroni knows of
+#   position      the last WAL position that a primary published
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. If a commit needs only
+#                 some of the listed standbys (quorum mode), no single standby is sure to, so only the primary is listed
+#   instances     each with is_registered: its Patroni has a member key, and so can act on the leader key
+jq_list_replicated_nodes() {
+  jq '
+    . as {$instances, $holds, patroni: $keys}
+    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
+      | {$scope, $id, timeline: .value.timeline?}] as $members
+    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
+      ($keys | to_entries[] | select(.value == "plan-recovery-hold").key | rtrimstr("/leader"))] | unique[] as $scope
+    | ($members | map(select(.scope == $scope))) as $registered
+    | $keys["\($scope)/config"] as $config | ($config.synchronous_mode | tostring | ascii_downcase) as $mode
+    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
+      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
+      position: ($keys["\($scope)/status"].optime? // null),
+      is_paused: ($config.pause == true), fenced: ($holds[$scope].fenced // []), was_paused: $holds[$scope].was_paused,
+      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
+      synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
+        elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
+      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+#
+# Sets: APPLIED_PLAN, APPLIED_UPTIME, ORIGINAL_DIGEST, PLAN, RECOVERY_ID, RESTORE, RUN_DIR
+# State in $RUN_DIR: before, id, prepare, source
+
+# == restore-plan.sh
+# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
+# ==== 12. Promotion ===================================================================================================
+
+# == quarantine.sh
+# Protects the data of an instance that was absent during a promotion.
+#
+# Problem: when the instance returns, Patroni rewinds it to follow the new primary, which discards any commits that only
+# this instance has.
+# Rule: the instance is "quarantined" by revoking its etcd role. A script on its host later checks its WAL, moves its
+# data aside if it may have such commits, and grants the role again.
+# Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
+# back.
+
+# Keeps Patroni from starting an instance, by revoking its etcd role. Also saves `record` in etcd, which is {timeline,
+# position, history} and says how much WAL the node's primary has. The instance's WAL is later checked for commits
+# beyond that point.
+quarantine_instance() {
+  local instance="$1" record="$2"
+  local id roles
+  id=$(jq -r .id <<<"${instance}")
+  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
+  roles=$(get_etcd_roles "instance-${id}")
+  # An instance that lacks its etcd role is already quarantined. Keep its earlier record, which has the lower WAL
+  # position, so that the later search for commits that the primary lacks covers more WAL.
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
+  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
+  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
+  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
+  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
+}
+
+# Prints the roles of an etcd user, or nothing if the user does not exist. etcdctl fails in the same way for a missing
+# user and for an etcd that does not answer, so the list of users is read to tell the two apart.
+get_etcd_roles() {
+  local user="$1"
+  local entry users
+  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
+    users=$(read_etcd user list)
+    if ! is_listed "${user}" "${users}"; then return 0; fi
+    entry=$(read_etcd user get -w json "${user}")
+  fi
+  jq -r '.roles[]?' <<<"${entry}"
+}
+
+# For a node whose primary has survived, quarantines the replicas that are on lost hosts. One of them may have been
+# promoted without this host's knowledge: if this host was cut off by a partition before the other servers failed, its
+# etcd data only looks current.
+quarantine_lost_replicas() {
+  local node="$1" lost_hosts="$2"
+  local record instances instance
+  record=$(jq -c '{timeline}' <<<"${node}")
+  instances=$(jq -c --arg hosts "${lost_hosts}" \
+    '.instances[] | select(IN(.host; $hosts / "," | .[])) | {id, created_at}' <<<"${node}")
+  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_restored_data_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 5. State ========================================================================================================
+
+# == phases.sh
+# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Sets RUN_DIR and RECOVERY_ID.
+continue_current_recovery() {
+  local current
+  select_current_recovery_dir
+  current=$(get_current_recovery_dir plan-recovery)
+  if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  elif is_recovery_abandoned; then
+    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_recovery_number
+}
+
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# shellcheck disable=SC2034  # no script reads all of these
+load_record_of_phase_1() {
+  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
+  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
+  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
+}
+
+# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
+exit_if_phase_done() {
+  if has_started_restored_cluster; then exit_already_done; fi
+  exit_if_done
+}
+
+# Requires that the previous script has finished, and that the restored data is still in place.
+require_previous_phase() {
+  local job="$1" script="$2"
+  if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
+  if ! is_original_etcd_moved_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+exit_if_done() {
+  if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
+use_plan_id_of_current_recovery() {
+  local directory
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+select_latest_recovery_dir() {
+  local directory latest=1
+  use_plan_id_of_current_recovery
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
+# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+select_current_recovery_dir() {
+  use_plan_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
+}
+
+require_matching_recovery_number() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+    echo finished
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
+    echo started
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_recovery_dir() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
+
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    require_ca_certificate "${directory}"
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+require_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_expected_host_and_tools() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_interface_with_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(print_nat_advice "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin_nat
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin_nat() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
+# State in $RUN_DIR: restore-plan.json, revision
+# State in plan-recovery/, on disk or in etcd: leader-seen
+
+# == guards.sh
+# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
+# changes a decision: only a new check does that.
+
+# Requires that phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
+# still stopped, that the original data is unchanged, and that nobody else is recovering. Loads the plan.
+require_plan_in_force() {
+  local addresses original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  load_record_of_phase_1
+  load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
+  if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
+  require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
+  addresses=$(describe_addresses)
+  if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
+    die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+  fi
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${digest}" != "${ORIGINAL_DIGEST}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
+  require_movable_etcd_data
+  require_no_concurrent_recovery
+}
+
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+require_no_concurrent_recovery() {
+  local host
+  for host in ${RESTORE[survivors]:-}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|stopped' probe_surviving_server "${host}"; then
+      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_surviving_server() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+}
+
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this check, because a fenced host may have come back.
+# A phase that does not expose the restored data to other hosts waits only 0.3 s for a connection, because databases are
+# down meanwhile. That is too short for TCP to retransmit a lost packet, so the others wait the default time.
+require_no_other_cluster() {
+  local seconds="${1:-}" revision
+  survey_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_leader_elsewhere "${RESTORE[currentRevision]:-}"; fi
+  require_no_leader
+  require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
+  if has_started_restored_cluster; then return 0; fi
+  revision=$(<"${RUN_DIR}/revision")
+  require_highest_revision "${revision}"
+  if has_seen_leader_elsewhere; then
+    die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+}
+
+# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
+# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
+# is making a plan that is meant to be applied.
+record_leader_elsewhere() {
+  local revision="$1"
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
+# Succeeds if the plan takes this host's data for current, although a leader was seen while it was at that revision.
+has_seen_leader_elsewhere() {
+  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
+    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
+}
+
+# ==== 5. State ========================================================================================================
+
+# == restore-plan.sh
+
+# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
+# uptime. `event` is what happened at that uptime.
+require_unexpired_plan() {
+  local event="$1" since="$2" fix="$3"
+  local uptime
+  uptime=$(get_uptime)
+  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 "this machine has rebooted since ${event}" "${fix}"
+  elif ((uptime - since >= 3600)); then
+    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
+  fi
+}
+
+# Prints the addresses that differ from the inventory's, in the form of --moved.
+describe_addresses() {
+  local host moves=''
+  for host in "${HOSTS[@]}"; do
+    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
+  done
+  echo "${moves}"
+}
+
+# == read-restore-plan.jq
+
+# Reads a restore plan. Prints it without its checksum, and then a line NAME VALUE for each field that the phases use.
+jq_read_restore_plan() {
+  jq '
+    [inputs] | select(length == 1)[0]
+    | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
+      + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})
+      + {decisions: [.facts.decisions | to_entries[] | "\(.key)=\(.value)"]}
+      + (.facts.backup | {backupFile: .file, backupRevision: .revision, backupMember: .member})
+      + (.facts.orchestrator | del(.settings))
+      + (.facts.servers | map({"server:\(.id)": [.state, .revision // "unknown"]}) | add)
+      | to_entries[] | select(.value) | "\(.key) \([.value] | flatten | map(tostring) | join(" "))")' "$@"
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
+
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# ==== 6. Quorum =======================================================================================================
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
+assess_quorum_from_probes() {
+  local host result
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq_assess_survey -Rnr
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
+survey_servers() {
+  local servers="$1" seconds="${2:-}"
+  require_no_etcd_at_old_addresses "${seconds}"
+  probe_etcd_servers "${servers}" "${seconds}"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    probe_etcd_servers "${servers}" "${seconds}"
+  fi
+  assess_quorum_from_probes
+}
+
+# Exits if the latest survey has found a server that has a leader, or might have one.
+require_no_leader() {
+  local host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with rollback.sh, or power ${host} off and run bash recover.sh"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
+require_server_in_inventory() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory as a server and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local running host first=''
+  if has_marker_file id; then first='roll back here with rollback.sh, then '; fi
+  running=$(get_other_servers_in_state running)
+  for host in ${running}; do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
+require_no_etcd_at_old_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
+#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
+probe_etcd_servers() {
+  local surveyed="$1" seconds="${2:-}"
+  local answers host state revision voters has_leader
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
+  while read -r host state revision voters has_leader; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    # shellcheck disable=SC2034  # only the check reads it
+    HAS_LEADER_OF["${host}"]="${has_leader}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in_state() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == assess-survey.jq
+
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
+# that result, and a phrase that says how many voting members can run.
+jq_assess_survey() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# #### Helpers #########################################################################################################
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle with this script's common options, and exits if it fails.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# Runs the check or a script in rare/. These share the scratch directory of the phase, so that a backup is opened, and
+# its key asked for, only once.
+run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+
+# Has a script in rare/ take one of its steps, or list that step in a dry run.
+run_rare_step() {
+  local name="$1" step="$2"
+  run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+}
+
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
+}
+
+# == consequences.sh
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
+# == data-directory.sh
+
+get_nearest_existing_directory() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Requires that the data is writable, and has no symlink or mount point in it.
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_mounts_blocking_rename
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
+get_mounts_blocking_rename() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
+
+# == events.sh
+# Records what a script does as events, from which `plan record` builds the post-mortem.
+#
+# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
+# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+
+# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
+# start than the flush takes.
+record_event() {
+  local kind="$1" fields=("${@:2}")
+  local field value event="{\"event\":\"${kind}\""
+  for field in "${fields[@]}"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  record_events "${event}}"
+}
+
+# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
+# that is refused, records nothing.
+record_events() {
+  local events="$1"
+  local event
+  if [[ -n "${EVENT_QUEUE:-}" ]]; then
+    printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
+    return 0
+  fi
+  # The colon after the script's name tells an event from a message that happens to look like one.
+  while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
+  flush_to_disk "${LOG_FILE}" || true
+  # An error may quote the rows of a database, and more people can read syslog than this log.
+  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+} 2>/dev/null
+
+# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
+# a variable would miss the changes of subshells.
+log_change() {
+  local command="$1"
+  debug "run: ${command}"
+  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+}
+
+# == failures.sh
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a code etcd_failure=()
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
+    mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
+  fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+  fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
+has_match() {
+  grep -q "$@" && return 0
+  has_exit_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
+has_exit_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
+}
+
+is_out_of_resources_error() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
+}
+
+is_permission_or_io_error() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_out_of_resources_error "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
+report_unexpected_outcome() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+is_successful() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  ((status == 0))
+}
+
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  printf '%s\n' "${output}"
+}
+
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+take_lock() {
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+# Flushes the contents of files, or the entries of directories, so that they survive a power cut.
+flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  mkfifo -- "${SCRATCH}/heartbeat"
+  (
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    echo "$!" >"${SCRATCH}/heartbeat.pid"
+  )
+  HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
+  export PLAN_HEARTBEAT_FD
+}
+
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
+stop_heartbeat() {
+  local deadline=$((SECONDS + 3))
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+}
+
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
+# is asking, so that the script gives up its lock.
+print_still_working_notices() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
+  local list="$1" ask=("${@:2}")
+  local item others answer status=0
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  query_each_in_parallel "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
+  }
+}
+
+# == network.sh
+
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
+get_ip_addresses() {
+  local address="$1"
+  local entries not_found=2 timed_out=124
+  if ! is_host_name "${address}"; then
+    printf '%s\n' "${address}"
+  elif entries=$(call_resolver getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
+  else
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_ip_version() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_interface_with_address() {
+  local address="$1"
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_route "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
+}
+
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
+probe_port() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  local ip_addresses ip_address state best='silent'
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
+
+print_endpoint_if_listening() {
+  local seconds="$1" endpoint="$2"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
+}
+
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
+http_request() {
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
+}
+
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
+# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
+# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+is_http_or_network_error() {
+  local status="$?"
+  case "${status}" in
+    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
+    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
+    35 | 51 | 60) ;;                       # a failed TLS handshake
+    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
+    *) return "${status}" ;;
+  esac
+}
+
+# == options.sh
+
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
+  case "${placeholder}" in
+    *FILE | DIRECTORY) # made absolute, because the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD%/}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
+# == output.sh
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  if has_session_dropped; then return 0; fi
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
+inform_once() {
+  local text="$1"
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
+warn() {
+  local text="$1"
+  inform_once "WARNING: ${text}"
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
+advise() {
+  local text="$1"
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
+}
+
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+report_error() {
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
+  info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
+}
+
+# == processes.sh
+# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
+stop_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# == prompts.sh
+
+# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
+# like an operator who is thinking, so only the operator can end that script.
+require_no_open_question() {
+  local file question
+  for file in /dev/shm/plan.*/question; do
+    if [[ ! -s "${file}" ]]; then continue; fi
+    exec {question}<"${file}"
+    if ! take_lock 0 "${question}"; then
+      die 75 'another recovery script on this machine is waiting for an answer' \
+        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+    fi
+    exec {question}<&-
+  done
+}
+
+# == sudo.sh
+
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_command_pattern)" || return
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_command_pattern() {
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
+}
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+find_terminal_relay() {
+  local pid="$$" own_terminal='' parent terminal
+  if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
+  while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
+    if ((terminal != ${own_terminal:=${terminal}})); then
+      export PLAN_TERMINAL_RELAY="${pid}"
+      return 0
+    fi
+    pid="${parent}"
+  done
+}
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
+
+# == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
+  return "${status}"
+}
+
+# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+}
+
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+poll_until() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
+  local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
+      next_report=$((elapsed + 12))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
+wait_for() {
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
+}
+
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable name error status
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
+}
+
+# Requires that the programs that the script calls are installed.
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
+require_etcd_tools() {
+  local name version
+  local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
+    if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
+      die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
+    fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
+    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ---- runtime: the same in every script that can make a change
+
+main() {
+  begin_run "$@"
+  if [[ -n "${OPTIONS[--changes]:-}" ]]; then
+    show_planned_changes ''
+    exit 0
+  fi
+  preflight
+  assess_planned_effects
+  if is_dry_run; then
+    show_steps
+    exit 3
+  fi
+  if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
+  move_log_to_disk "$*"
+  record_new_addresses
+  apply
+  if is_step_of_another_script; then return 0; fi
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  advise "Done. Next: ${NEXT}"
+}
+
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+step() {
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
+  shift
+  print_review_section_title # the last step may have started another script
+  record_event step title="${title}"
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
+  if is_dry_run; then
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+  else
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
+    "$@"
+  fi
+}
+
+# The dry run of a step of another script only adds its own steps to that script's list.
+show_steps() {
+  if is_step_of_another_script; then
+    apply
+    return
+  fi
+  print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
+  apply
+  if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+}
+
+print_title() {
+  local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  print_review_section_title
+  if ! is_dry_run; then
+    info "${title}"
+  elif ! is_step_of_another_script; then
+    info "${title}: dry run"
+  fi
+}
+
+# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
+  local last
+  if ! is_run_by_recover_sh; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || has_operator_confirmed_script; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
+move_log_to_disk() {
+  local given_options="$1"
+  local queue="${EVENT_QUEUE}" login=''
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    lock_and_enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  EVENT_QUEUE=''
+  { read -r login </proc/self/loginuid || true; } 2>/dev/null
+  record_event start recovery="${RUN_DIR##*/}" arguments="${given_options}" user="${SUDO_USER:-root}" login="${login}"
+  cat -- "${SHARED_SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+  if [[ -s "${queue}" ]]; then record_events "$(<"${queue}")"; fi
+  flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
+}
+
+end_run() {
+  local status="$1"
+  local changes errors
+  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
+  record_event end status="${status}" changes="${#changes}"
+}
+
+# Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.
+begin_run() {
+  parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
+  # shellcheck disable=SC2034  # the check records no events
+  LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  : >"${ERROR_FILE}"
+  : >"${CHANGE_TALLY}"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  find_terminal_relay
+  start_heartbeat
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  require_no_busybox
+  if declare -F select_hosts >/dev/null; then select_hosts; fi
+  LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
+  print_title
+  require_commands flock
+  lock_and_enter_data_dir
+  use_bundled_tools
+  load_new_addresses .
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # the ERR trap prints this if the command fails
+  printf -v running_command '%q ' "$@"
+  log_change "${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+# Reports a command that failed unexpectedly.
+report_failed_command() {
+  local status="$1" line="$2" failed_command="$3"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  fi
+  report_failed_read "${status}" "${line}"
+}
+
+report_interrupt() {
+  local status="$1"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+clean_up() {
+  local status="$1"
+  local hook
+  trap - ERR
+  trap '' TERM # a second signal would interrupt the cleanup
+  set +e
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
+  stop_jobs
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
+  stop_heartbeat
+  end_run "${status}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+lock_and_enter_data_dir() {
+  local directory
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
+  if ! take_lock 10 "${LOCK_FD}"; then
+    require_no_open_question
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    directory="${SHARED_SCRATCH}/empty"
+  fi
+  cd -P -- "${directory}"
+}
+
+set -Eeuo pipefail
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
+umask 077
+exec 3>&1
+SELF=$(readlink -f -- "$0")
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
+TARGET=''             # the host that the script acts on, unless that is its own
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
+main "$@"

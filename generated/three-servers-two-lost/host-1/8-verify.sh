@@ -1,0 +1,6163 @@
+#!/usr/bin/env bash
+# host-1/8-verify.sh: restart the servers, and verify every host, member and database
+#
+# Cluster acme. Run as root on host-1 (192.168.104.1), if that is the recovery host.
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
+#
+# Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
+# it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
+# and reads no application table. If a promotion is unfinished, it starts databases/promote.sh.
+# If a node may have missed something, it starts databases/repair.sh.
+# Cannot be undone: finishing a pending promotion changes where its subscriptions resume.
+#
+# Options:
+#   --apply   make the changes
+#   --approve ID,ID   take these choices of a repair plan
+#   --accept ID,ID   record that a database is to stay in need of repair or at risk, as the table has shown it with this ID
+#   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
+#   --no-repair   compare rows and report, but change none
+#   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
+#   --ask   ask on the terminal before changing rows
+#   --skip-rows   in a dry run, read no application table
+#   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
+#   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
+#
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   preflight:
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @run_verification_query_round:15
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @run_verification_query_round:24
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @remove_psql_service:7
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
+#   restart_hosts:
+#       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
+#   finish_recovery:
+#       docker node update --label-rm plan.recovery <node>  @clear_recovery_in_progress:5
+#   save_recovery_status_to_etcd:
+#       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
+#   verify_databases:
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @run_verification_query_round:15
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @run_verification_query_round:24
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @remove_psql_service:7
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
+#   record_verification_result:
+#       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
+#   ONLY ON RARER PATHS
+#   preflight:
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
+#   finish_recovery:
+#       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @update_service_node_constraints:11
+#   verify_databases:
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @run_verification_actions:10
+#       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @accept_schema_differences:6
+#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @mark_approval_ids_used:10
+#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_spock_apply_worker:9
+#       etcdctl put plan-recovery/timelines/<node>/<timeline>  [rarely, if Patroni has failed over by itself]  @record_checked_timeline:6
+#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]  @mark_approval_ids_used:10
+#       etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]  @save_acceptance:8
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+# ---- values
+readonly SCRIPT='host-1/8-verify.sh'
+readonly JOB='verify'
+readonly PART='Verification'
+readonly NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
+readonly HOST='host-1'
+declare ADDRESS='192.168.104.1'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-1'
+readonly STACK_PATH='/data/pgedge/control-plane/plan-recovery/stack.yaml'
+declare API_URL='http://192.168.104.1:3000'
+readonly -a OTHER_SERVERS=('host-2' 'host-3')
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly RECOVERY_HOST='host-1'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
+declare REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
+readonly CLUSTER='acme'
+readonly PLAN_FAMILY='4e87e8d7'
+readonly STACK='control-plane'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_API='180'
+readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
+readonly -a API_TLS=()
+readonly -a BUNDLED_TOOLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
+readonly DESTROYED_HOSTS=''
+declare -A ADDRESSES_OF=(
+  ['host-1']='192.168.104.1'
+  ['host-2']='192.168.104.2'
+  ['host-3']='192.168.104.3'
+)
+declare -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--approve']='ID,ID'
+  ['--accept']='ID,ID'
+  ['--source-of-truth']='DB=NODE,...'
+  ['--no-repair']=''
+  ['--compare-for']='N'
+  ['--ask']=''
+  ['--skip-rows']=''
+  ['--compare']='DB,DB'
+  ['--skip-verification']='DB,DB'
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--wait-factor']='FACTOR'
+  ['--verbose']=''
+)
+readonly -a CHANGES=(
+  'preflight|||  psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)'
+  'preflight|||  psql SELECT pg_switch_wal()  (even in a dry run)'
+  'preflight|||  psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]'
+  'preflight|||  docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]'
+  'preflight|||  docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]'
+  'preflight|||  docker exec --interactive <container> sh -c ...  (puts the superuser'\''s certificates into that service'\''s memory)  [if the database has no instance on this host]'
+  'restart_hosts|||  docker service update --force ... %{SERVICE_OF[%{host}]}  (restarts it, and removes its gate)'
+  'finish_recovery|||  docker node update --label-rm plan.recovery <node>'
+  'save_recovery_status_to_etcd|||  etcdctl put plan-recovery/incident ...'
+  'verify_databases|||  psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)'
+  'verify_databases|||  psql SELECT pg_switch_wal()  (even in a dry run)'
+  'verify_databases|||  psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]'
+  'verify_databases|||  docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]'
+  'verify_databases|||  docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]'
+  'verify_databases|||  docker exec --interactive <container> sh -c ...  (puts the superuser'\''s certificates into that service'\''s memory)  [if the database has no instance on this host]'
+  'record_verification_result|||  etcdctl put plan-recovery/incident ...'
+  'preflight|||  docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]'
+  'preflight|||  docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]'
+  'finish_recovery|||  POST http://localhost/{networks,services}/create  (on Docker'\''s socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]'
+  'finish_recovery|||  docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]'
+  'verify_databases|||  docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]'
+  'verify_databases|||  docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]'
+  'verify_databases|||  etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]'
+  'verify_databases|--approve||  etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]'
+  'verify_databases|--approve||  etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]'
+  'verify_databases|||  psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]'
+  'verify_databases|||  etcdctl put plan-recovery/timelines/<node>/<timeline>  [rarely, if Patroni has failed over by itself]'
+  'verify_databases|||  etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]'
+  'verify_databases|||  etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]'
+)
+declare IRREVERSIBLE='finishing a pending promotion changes where its subscriptions resume.'
+
+# ---- main: the preflight checks, then the steps.
+
+preflight() {
+  require_host_and_etcd_credentials
+  require_restored_cluster
+  load_host_entries
+  detect_new_client_addresses "${HOST_STATES}"
+  load_voters
+  require_valid_repair_options
+  EXIT_HOOKS+=(stop_child_scripts)
+  require_no_old_cluster
+  require_no_etcd_at_old_addresses
+  require_servers_rejoined
+  require_healthy_voters
+  require_working_swarm
+  require_overlay_networking
+  select_hosts_to_restart 'rolling'
+  assess_stack_file
+  select_restart_for_patroni
+  INCIDENT=$(get_recovery_status_from_etcd)
+  if has_finished_cluster_steps; then
+    require_healthy_hosts
+    exit_if_verified
+  elif is_dry_run && ! may_read_rows; then # recover.sh --status
+    REPORTS=$(assess_databases)
+    report_databases "${REPORTS}"
+  fi
+}
+
+apply() {
+  step '8.1 Record the voting members' record_voting_members
+  local host
+  for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
+  step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
+  # Mark the recovery as finished before verifying the databases, so that a broken database cannot keep the recovery
+  # open.
+  step '8.4 Record that the recovery is no longer in progress' finish_recovery
+  # Rarely: the stack file has replaced nodes or former addresses
+  if is_stack_file_update_unsaved; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
+  # Rarely: a host has moved
+  if is_inventory_update_unsaved; then
+    step '8.4 Write the inventory with the new addresses' save_inventory_with_new_addresses
+  fi
+  step '8.4 Check the fault tolerance' report_cluster
+  step '8.4 Record in etcd that every host has passed, so that new servers can join even if a database fails verification' \
+    save_recovery_status_to_etcd checked
+  step '8.3 If a promotion is unfinished, start databases/promote.sh to finish it' resume_unfinished_promotions
+  step '8.3 If a running Patroni may not know every etcd member yet, wait until it does' wait_until_members_are_known
+  step '8.3 Verify every database. If a node may have missed commits, start databases/repair.sh' verify_databases
+  # Rarely: phase 1 has created a new Swarm
+  if [[ -e plan-recovery/new-swarm ]]; then
+    step '8.3 Record that the new Swarm has all of its database services' run rm -- plan-recovery/new-swarm
+  fi
+  step '8.4 Save the result of verification in etcd' record_verification_result
+}
+
+describe_consequences() {
+  local host
+  for host in "${RESTARTS[@]}"; do
+    announce_planned_effect "${host}" restarts 'restarts its Control Plane, one host at a time. Postgres keeps running'
+  done
+  announce_unfinished_promotions
+  announce_planned_effect databases verified 'are verified. No row changes unless you confirm a plan for it'
+}
+
+# Adds this host to RESTARTS if that is the way to make Patroni ask for the etcd members: see etcd-members.sh.
+select_restart_for_patroni() {
+  local policy='rolling'
+  if [[ "${policy}" == 'none' ]] || is_one_of "${HOST}" "${RESTARTS[@]}"; then return 0; fi
+  if should_restart_for_patroni; then RESTARTS+=("${HOST}"); fi
+}
+
+record_verification_result() {
+  local verdict
+  verdict=$(format_verification_result)
+  # Once etcd has the result, a later run has nothing to do and logs nothing. So the log gets the result first.
+  record_event verified
+  save_recovery_status_to_etcd "${verdict}"
+}
+
+# Prints the result of verification as the line that is saved in etcd: the verified hosts, and the databases in REPORTS
+# that need a repair or are at risk, unless the operator has accepted that.
+format_verification_result() {
+  jq -sr --arg hosts "${REGISTERED_HOSTS//$'\n'/ }" \
+    '["verified", $hosts, (sort_by(.id)[] | select(.acceptance_id) | "repair:\(.id)")] | join(" ")' \
+    <<<"${REPORTS}"
+}
+
+has_finished_cluster_steps() {
+  if ((${#RESTARTS[@]} > 0)) || is_stack_file_update_unsaved; then return 1; fi
+  if ! has_finished_job "${RUN_DIR}" "${JOB}" || is_inventory_update_unsaved; then return 1; fi
+  [[ -z "${INCIDENT}" ]] || is_verified "${INCIDENT}" # earlier releases kept no record
+}
+
+# Requires that verifying again finds something to record, to restart or to compare.
+exit_if_verified() {
+  local verdict
+  REPORTS=$(assess_databases)
+  if is_dry_run && may_read_rows; then compare_rows_where_needed preview; fi
+  mark_accepted_findings preview
+  verdict=$(format_verification_result)
+  if has_requested_action '' "${REPORTS}" || ! has_same_items "${INCIDENT:-${verdict%% repair:*}}" "${verdict}"; then
+    if is_dry_run; then report_databases "${REPORTS}"; fi
+    return
+  fi
+  report_cluster
+  report_databases "${REPORTS}"
+  require_healthy_databases "${REPORTS}"
+  exit_already_done
+}
+
+# Requires that no server outside the restored cluster is running the old one.
+require_no_old_cluster() {
+  local found serving silent
+  found=$(probe_old_cluster "${VOTERS[*]}" 1.3)
+  if [[ -z "${found}" ]]; then return 0; fi
+  serving=$(sed -n 's/ serving$//p' <<<"${found}" | paste -sd ' ')
+  silent=$(sed -n 's/ unknown$//p' <<<"${found}" | paste -sd ' ')
+  if [[ -n "${serving}" ]]; then
+    die 78 "split brain: the old cluster is running on ${serving}" 'run bash recover.sh there now, or power them off'
+  elif [[ -n "${silent}" ]]; then
+    die 75 "could not tell whether the old cluster is running on ${silent}" \
+      'run bash recover.sh there, or power it off; then run this script again'
+  fi
+}
+
+# Requires that every server that has not been removed is a voting member again.
+require_servers_rejoined() {
+  local host offer removed=''
+  for host in "${HOSTS[@]}"; do
+    if ! is_registered "${host}"; then
+      removed+="${removed:+, }${host}"
+    elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
+      offer=$(print_host_removal_advice "${host}" ". Only if its disk is lost for good, run here: bash recover.sh --replace ${host}")
+      die 78 "${host} has not rejoined" "on ${host}, run bash recover.sh${offer}"
+    fi
+  done
+  if [[ -n "${removed}" ]]; then
+    inform_once "A removed host must never start with its old data: ${removed}"
+    advise 'To add such a host again, run bash recover.sh there'
+  fi
+}
+
+verify_cluster() {
+  require_healthy_voters
+  require_healthy_hosts
+}
+
+# Requires that every registered host is healthy.
+require_healthy_hosts() {
+  local -a registered
+  mapfile -t registered <<<"${REGISTERED_HOSTS}"
+  wait_for_healthy_hosts "${registered[@]}"
+}
+
+finish_recovery() {
+  clear_recovery_in_progress
+  # Rarely: phase 1 has created a new Swarm
+  if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
+}
+
+report_cluster() {
+  report_fault_tolerance "${#VOTERS[@]}"
+  report_changed_host_addresses
+  warn_about_outdated_stack_file
+}
+
+# ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses, inventory.json
+
+# == changes.sh
+
+# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
+# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
+# one step omits its conditions, because a dry run shows a step only when they are met.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
+# yet is printed by its name. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# ==== 16. Verification ================================================================================================
+# Queries every instance to check that each database is healthy, replicates, and is ready for the next failure. Prints the
+# result as a table with one status for each database.
+#
+# Sets: OPTIONS, REPORTS
+# State in $RUN_DIR: failed-before, restarted, started, voters
+# State in plan-recovery/, on disk or in etcd: accepted, baselines, log, repairs, schemas
+
+# == etcd-members.sh
+# Makes sure that every running Patroni knows the etcd members that have joined since the restore.
+#
+# Problem: Patroni asks the restored etcd for its members while the recovery host is the only one, and keeps that list
+# for ten TTLs. Neither a reload nor a new patroni.yaml changes it. If the recovery host fails in that time, primaries
+# step down although etcd has quorum.
+# Remedy: Patroni asks again as soon as the member that it is connected to refuses a connection. So the scripts restart
+# the recovery host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but
+# its member key shows that it has reconnected after the restart: see leases.sh.
+
+# Saves the voting members. The file's time says since when there have been no others.
+record_voting_members() {
+  local voters
+  voters=$(list_voting_members | sort) || die_etcd_unreadable
+  if ! has_marker_file started || are_voters_recorded "${voters}"; then return 0; fi
+  run write_file "${RUN_DIR}/voters" <<<"${voters}"
+  create_marker_file voters
+}
+
+wait_until_members_are_known() {
+  local voters remaining
+  voters=$(list_voting_members) || die_etcd_unreadable
+  remaining=$(get_seconds_until_members_are_known "${voters}")
+  if ((remaining == 0)); then return 0; fi
+  info "Waiting ${remaining} s until every Patroni has asked etcd for its new members. The databases keep running. Stop no server meanwhile"
+  sleep "${remaining}"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+#
+# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: restore-plan.json
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+create_marker_file() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run flush_to_disk "${RUN_DIR}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: CORRECTED_STACK, PINS, RESTARTS
+# State in $RUN_DIR: pins, restarted, restarting
+
+# == restart.sh
+
+get_running_task() {
+  local service="$1"
+  docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
+}
+
+# Restarts hosts together, once every voter is healthy.
+restart_hosts() {
+  local host
+  local -A old_task_of=()
+  for host in "$@"; do
+    require_ready_node "${host}"
+    old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
+  done
+  require_healthy_voters
+  run mkdir -p -- "${RUN_DIR}"
+  for host in "$@"; do
+    create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
+    update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
+  done
+  for host in "$@"; do
+    wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
+      running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
+    wait_for_healthy_hosts "${host}"
+    run touch -- "${RUN_DIR}/restarting.${host}" # verification reads this file's time as the restart time
+    run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
+  done
+}
+
+# Refuses to restart a host whose Swarm node is not ready. If Docker there has stopped trying to reconnect, the
+# container keeps running, but Swarm could not start a replacement.
+require_ready_node() {
+  local host="$1"
+  if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
+    ready probe_service_node "${SERVICE_OF["${host}"]}"; then
+    die_timed_out "the Swarm node of ${host} is ${LAST_STATE}" \
+      "on ${host}: systemctl restart docker; then run this script again"
+  fi
+}
+
+probe_new_task() {
+  local service="$1" old_task="$2"
+  local task
+  task=$(get_running_task "${service}") || return
+  if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
+    echo stopping
+  else
+    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep .
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == swarm/gate.sh
+
+# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
+# with old data), also removes the gate and restores the original settings.
+update_and_unblock_service() {
+  local service="$1"
+  local saved_delay saved_mode limits limit
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
+    else
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
+  fi
+  run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# == waiting.sh
+# Waits for something that depends on this host's Control Plane.
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_suggesting_longer_wait "${limit}" "${subject}" "check the log of ${service} for the cause"
+  fi
+}
+
+# == swarm/service.sh
+
+# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
+# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
+# error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# Removes the recovery label from every node, including an earlier recovery host that was itself lost.
+clear_recovery_in_progress() {
+  local nodes node
+  nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
+  # Change: docker node update --label-rm plan.recovery <node>
+  for node in ${nodes}; do run docker_retry node update --label-rm plan.recovery "${node}"; done
+}
+
+# ==== 5. State ========================================================================================================
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+
+save_recovery_status_to_etcd() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: promotions
+
+# == promote-script.sh
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+
+resume_unfinished_promotions() {
+  local records
+  records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi
+}
+
+run_promote_script() {
+  run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
+    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} </dev/null >&3
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == verification.sh
+# Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
+
+# Verifies the given databases, or all databases if none is given. Prints the table of results, and exits if a database
+# is broken or could not be verified.
+verify_databases() {
+  local chosen="${1:-}"
+  REPORTS=$(assess_databases "${chosen}")
+  run_verification_actions "${REPORTS}"
+  if has_requested_action restart "${REPORTS}"; then
+    REPORTS=$(assess_databases "${chosen}")
+    run_verification_actions "${REPORTS}"
+  fi
+  compare_rows_where_needed apply
+  record_compared_failovers
+  mark_accepted_findings apply
+  save_changed_acceptances
+  report_databases "${REPORTS}"
+  require_healthy_databases "${REPORTS}"
+}
+
+# Checks each database, and prints a JSON report with its status and problems. If the restored data may be out of
+# date, that includes databases that are deployed but missing from it.
+assess_databases() {
+  local chosen="${1:-}"
+  local unknown database advice
+  wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
+  chosen="${chosen:-${LAST_STATE}}"
+  if [[ -n "${chosen}" ]]; then check_databases_until_stable "${chosen}" verdict "${DEADLINE_FRESH}"; fi
+  may_have_missed_changes || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_unknown_database "${database}")
+    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
+      | jq_assess_database -sc
+  done
+}
+
+# Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
+# report once waiting can no longer change it, or when the time limit is reached. `purpose` is `verdict` for the final
+# verification, or `opening` for the check before a new node is opened to clients.
+check_databases_until_stable() {
+  local pending="$1" purpose="$2" limit="$3"
+  local records remaining deadline members early_reports reports=''
+  local -a bulky=(/resource_state/ plan-recovery/baselines/)
+  if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
+  records=$(read_etcd_database_state "${bulky[@]}")
+  remaining=$(get_seconds_until_leases_expire "${records}")
+  info "Checking database ${pending//[[:space:]]/, }"
+  if ((remaining > 0)); then
+    deadline=$(($(get_uptime) + remaining))
+    early_reports=$(inspect_databases "${pending}" "${purpose}" "${records}" '')
+    wait_for_patroni_leases_to_expire "${deadline}"
+    members=$(list_patroni_members "${records}")
+    records=$(read_etcd_database_state "${bulky[@]}")
+    early_reports=$(filter_still_valid_reports "${early_reports}" "${members}" "${records}")
+    pending=$(jq -nr --arg all "${pending}" '([$all | scan("\\S+")] - [inputs.id])[]' <<<"${early_reports}")
+    if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
+    if [[ -z "${pending}" ]]; then return 0; fi
+  fi
+  deadline=$(get_deadline "${limit}")
+  while true; do
+    reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
+    pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")
+    if [[ -z "${pending}" ]] || ! is_before_deadline "${deadline}"; then break; fi
+    jq -c 'select(.is_settled)' <<<"${reports}"
+    info "Waiting for the instances and subscriptions of ${pending//$'\n'/, }"
+    sleep 5
+    records=$(read_etcd_database_state "${bulky[@]}")
+  done
+  echo "${reports}"
+}
+
+# Checks each database once, and prints its report. All of the checks receive the same context: {etcd, run}, which has
+# the etcd records and this run's options, followed by the reports of the previous attempt.
+inspect_databases() {
+  local chosen="$1" purpose="$2" records="$3" earlier="$4"
+  local voters unknown_for restart context batch failed='' source=''
+  voters=$(list_voting_members) || die_etcd_unreadable
+  unknown_for=$(get_seconds_until_members_are_known "${voters}" "${records}")
+  restart=$(describe_how_to_restart_instance INSTANCE)
+  if has_marker_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_marker_file from-backup; then source='backup'; fi
+  cache_instance_credentials "${records}"
+  context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
+    --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
+    --argjson unknown_for "${unknown_for}" --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
+    --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
+    --arg skips_rows "${OPTIONS['--skip-rows']:-}" 4<<<"${failed}" <<<"${records}")
+  tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
+    query_each_in_parallel "${batch}" inspect_database "${context} ${earlier}"
+  done
+}
+
+inspect_database() {
+  local context="$1" database="$2"
+  local facts='' report
+  if facts=$(gather_database_facts "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
+    && [[ -n "${report}" ]]; then
+    echo "${report}"
+  else
+    log "Could not inspect database ${database}. The facts so far: ${facts//$'\n'/ }"
+    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"failed\"}"
+  fi
+}
+
+run_verification_actions() {
+  local reports="$1"
+  local actions database action argument
+  actions=$(jq -r '"\(.id) \(.actions[])"' <<<"${reports}")
+  while read -r database action argument; do
+    case "${action}" in
+      note) save_missing_rows_warning "${database}" "${argument}" ;;
+      forget) # another host's warning about missing rows is now in a local file, so delete it from etcd
+        # Rarely: rows may be missing
+        # Change: etcdctl del plan-recovery/repairs/<instance>
+        run etcdctl_timed del "plan-recovery/repairs/${argument}"
+        ;;
+      approve)
+        # Rarely: --approve is given
+        accept_schema_differences "${database}" "${argument}"
+        ;;
+      restart)
+        # Rarely: a subscription has not noticed that its provider was lost
+        restart_spock_apply_worker "${database}" "${argument}"
+        ;;
+      *) ;; # `compare` and `accept` have later steps of their own
+    esac </dev/null
+  done <<<"${actions}"
+}
+
+# Once a comparison has covered all tables, its verdict keeps track of any difference, and the failovers are dealt with.
+record_compared_failovers() {
+  local keys key
+  keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")
+  # Rarely: Patroni has failed over by itself
+  for key in ${keys}; do record_checked_timeline "${key}"; done
+}
+
+# == observation.sh
+# Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
+# but the evidence of their health comes from querying Postgres.
+
+# Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
+# objects, which jq_assess_database merges. `context` has the etcd keys and options that all databases share: see
+# inspect_databases.
+gather_database_facts() {
+  local database="$1" context="$2"
+  local description selection name baseline facts round answers='' bulk notes='' silent
+  if ! description=$(get_database "${database}"); then
+    echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+    return
+  fi
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then
+    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
+  fi
+  selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
+  { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
+  # --skip-verification never applies to the check that lets a new node open to clients.
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then
+    echo "${facts}" '{"obstacle": "skipped"}'
+    return
+  elif ! can_query_database - <<<"${description}"; then
+    echo "${facts}" '{"obstacle": "elsewhere"}'
+    return
+  fi
+
+  for round in states probes arrivals; do
+    answers+=$(run_verification_query_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
+  done
+  baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
+  selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
+  { read -r facts && read -r bulk; } <<<"${selection}"
+  echo "${facts}"
+  compare_node_metadata_and_schemas "${database}" "${bulk}" || return
+  silent=$(jq -r '.instances[] | select(.state | not).id' <<<"${facts}") || return
+  if [[ -n "${silent}" ]]; then diagnose_unresponsive_instances "${database}" "${silent}"; fi
+}
+
+# Runs one of the three rounds of verification queries on a database's instances, and prints the results. `known` has
+# everything gathered so far, which determines the queries of this round: see jq_list_questions.
+run_verification_query_round() {
+  local database="$1" database_name="$2" round="$3" known="$4"
+  local listing instances subject argument age sql
+  local -a questions=()
+  listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
+  while read -r instances subject argument; do
+    case "${subject}" in
+      state) sql="${SQL_INSTANCE_STATE}" ;;
+      readiness) sql="${SQL_INSTANCE_READINESS}" ;;
+      spock) sql="${SQL_NODE_PROFILE}" ;;
+      progress | received) sql="${SQL_PROGRESS}" ;;
+      sync_event)
+        # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+        sql="${SQL_SYNC_EVENT}"
+        ;;
+      segment)
+        # Change: psql SELECT pg_switch_wal() (even in a dry run)
+        sql="${SQL_CLOSE_WAL_SEGMENT}"
+        ;;
+      snapshot)
+        # When: a replica is still copying a slot
+        # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
+        sql="${SQL_LOG_STANDBY_SNAPSHOT}"
+        ;;
+      open_transactions) sql="${SQL_LIST_OPEN_TRANSACTIONS}" ;;
+      contains:*) sql=$(sql_has_commits commits="${argument}") || return ;;
+      archived) sql=$(sql_is_archived segment="${argument}") || return ;;
+      irregularities)
+        age=$(get_incident_age) || return # recomputed, because Postgres subtracts it from its current time
+        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}") || return
+        ;;
+      schema) sql="${SQL_DESCRIBE_SCHEMA}" ;;
+      *) continue ;;
+    esac
+    questions+=("${instances}" "${subject}" "${sql}")
+  done <<<"${listing}"
+  ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
+}
+
+# Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory
+# is missing, or their names do not resolve.
+diagnose_unresponsive_instances() {
+  local database="$1" instances="$2"
+  local stopped lost unresolved
+  stopped=$(list_stopped_instances "${database}") && lost=$(list_instances_without_data "${database}") || return
+  unresolved=$(list_unresolved_instances "${database}" "${instances}") || return
+  jq -nc --arg stopped "${stopped}" --arg without_data "${lost}" --arg unresolved "${unresolved}" \
+    '{$stopped, $without_data, $unresolved} | map_values(. / "\n")'
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident, inventory.json, restore
+
+# == postgres.sh
+# Runs SQL on the Postgres instances of a database.
+
+# Like query_with_timeout, but repeats the statements while the connection to the instance in RECONNECT_TO fails, until
+# the deadline RECONNECT_UNTIL. A promotion sets both variables: its statements are safe to repeat, a network that has
+# just come back can drop connections for several seconds, and the node accepts no writes until they have succeeded.
+query_with_reconnect() {
+  local instance="$3"
+  local status connection_failed=2
+  until query_with_timeout "$@"; do
+    status=$?
+    if ((status != connection_failed)) || [[ "${instance}" != "${RECONNECT_TO:-}" ]] \
+      || ! is_before_deadline "${RECONNECT_UNTIL:-0}"; then
+      return "${status}"
+    fi
+    sleep 1
+  done
+}
+
+# Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
+# Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
+# {SUBJECT: ANSWER}}, leaving out the queries that have failed. Connecting takes longer than a query, so each instance
+# gets a single session, and the sessions run in parallel.
+ask_instances() {
+  local index instances answers
+  instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
+  answers=$(query_each_in_parallel "${instances}" run_queries_in_one_session "$@" | paste -sd ,) || return
+  echo "{${answers}}"
+}
+
+# Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
+# prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
+# input.
+run_queries_in_one_session() {
+  local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
+  local error_file="${SCRATCH}/error.${BASHPID}" output
+  local -a queries=()
+  while shift 3 && (($# > 1)); do
+    if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
+  done
+  output=$(query_with_reconnect "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
+    2>"${error_file}") || echo "exit status $?" >>"${error_file}"
+  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+  awk -v instance="${instance}" '
+    /^answer .* false$/ { answers = answers ",\"" $2 "\":" (result ~ /^([[{"0-9]|true$|false$)/ ? result : "null") }
+    { result = $0 }
+    END { print "\"" instance "\":{" substr(answers, 2) "}" }' <<<"${output}"
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+# Runs queries in one psql session on an instance, which may be on any host, and prints their results. The superuser may
+# only connect from the database's own network, so psql runs there with an instance's certificate, as Spock does.
+query_with_timeout() {
+  local seconds="$1" database="$2" instance="$3" database_name="$4"
+  local container connection sql status=0
+  local -a psql_command
+  connection=$(get_connection_string "${database}" "${instance}") || return
+  container=$(get_psql_container "${database}" "${instance}") || return
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
+  for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do psql_command+=(-c "${sql}"); done
+  if [[ -n "${container}" ]]; then
+    with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
+  else
+    # Rarely: this host has neither an instance of the database nor its image
+    run_in_temporary_service "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
+  fi
+  if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
+  return "${status}"
+}
+
+# Prints those of the given instances that Swarm is running, but whose DNS names do not resolve in the database's
+# network. Swarm can fail to publish the name of a container that starts while the Swarm has no leader. psql has no
+# distinct exit status for that failure, so its error message is checked.
+list_unresolved_instances() {
+  local database="$1" instances="$2"
+  local instance error service state
+  for instance in ${instances}; do
+    if error=$(query_with_timeout 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
+    if [[ "${error}" != *'could not translate host name'* ]]; then continue; fi
+    service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+    if [[ -z "${service}" ]]; then continue; fi
+    state=$(probe_service_task "${service}") || return
+    if [[ "${state}" == 'Running' ]]; then echo "${instance}"; fi
+  done
+}
+
+# == swarm/client-containers.sh
+# Finds or starts a container in which to run psql. Postgres admits its superuser only from the database's own overlay
+# network, and only Swarm services can attach to that network.
+
+# Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
+# may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
+get_psql_container() (
+  local database="$1" instance="$2"
+  local file="${SCRATCH}/client.${database}" lock expiry container
+  exec {lock}>>"${file}"
+  flock "${lock}" || return # several instances are queried in parallel
+  if ! read -r expiry container <"${file}" || ! is_before_deadline "${expiry}"; then
+    container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+      --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
+    # When: the database has no instance on this host
+    if [[ -z "${container}" ]]; then container=$(ensure_psql_service "${database}" "${instance}") || return; fi
+    expiry=$(($(get_uptime) + 5)) || return
+    echo "${expiry} ${container}" >"${file}"
+  fi
+  echo "${container}"
+)
+
+# Prints the container of the client service, an idle Swarm service in which this script runs psql. The service is
+# started if necessary, and is removed when this script exits. If it has failed to start once, later calls print nothing
+# instead of trying again.
+ensure_psql_service() {
+  local database="$1" instance="$2"
+  local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
+  : >>"${client_file}"
+  if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
+  service=$(get_psql_service_name "${database}") || return
+  container=$(find_service_container "${service}") || return
+  if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
+    container=$(start_psql_container "${database}" "${instance}" "${service}" "${container}") || container=''
+    echo "${container:-failed}" >"${client_file}"
+  fi
+  echo "${container}"
+}
+
+# Starts an idle container for psql, installs the superuser's certificates in it, and prints its id. An existing
+# container is reused: the parent script may have started it, or a killed run may have left it behind.
+start_psql_container() {
+  local database="$1" instance="$2" service="$3" container="$4"
+  if [[ -z "${container}" ]] || ! is_step_of_another_script; then
+    : >"${SHARED_SCRATCH}/own-client-service.${database}"
+    add_exit_hook remove_own_psql_services
+  fi
+  if [[ -z "${container}" ]]; then
+    create_psql_service "${database}" "${service}" || return
+    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" 'container .+|Failed|Rejected' \
+      probe_psql_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
+    container="${LAST_STATE#container }"
+  fi
+  install_superuser_certificates "${database}" "${instance}" "${container}" && echo "${container}"
+}
+
+install_superuser_certificates() {
+  local database="$1" instance="$2" container="$3"
+  local files
+  files=$(get_instance_credentials "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
+  # shellcheck disable=SC2016  # for the container's shell
+  # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
+  docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
+    mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
+}
+
+# Creates the idle Swarm service in which this script runs psql. The service names its image by ID, because Swarm would
+# contact the registry to resolve a tag, and an unreachable registry would delay the recovery while applications are
+# waiting.
+create_psql_service() {
+  local database="$1" service="$2"
+  local option_lines image node
+  local -a options
+  option_lines=$(inspect_postgres_service "pgedge.database.id=${database}" \
+    | jq -r '.[0].Spec.TaskTemplate | "--network=\(.Networks[].Target)", .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+  if ! image=$(docker_once image inspect --format '{{.Id}}' "${options[-1]}"); then
+    warn "queries of database ${database} are slow, because ${HOST} lacks its image. Run here: docker pull ${options[-1]}"
+    return 1
+  fi
+  options[-1]="${image}"
+  node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
+  remove_psql_service "${database}" || return # a killed script may have left the service, without a container
+  # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
+    --mount type=tmpfs,target=/opt/pgedge/certificates,tmpfs-mode=1777 --entrypoint sleep "${options[@]}" 2d >/dev/null
+}
+
+# Removes the idle Swarm service in which this script runs psql. Docker cannot remove the database's network while that
+# service is attached to it.
+remove_psql_service() {
+  local database="$1"
+  local service
+  service=$(get_psql_service_name "${database}") || return
+  # Change: docker service rm plan-recovery-query-<id>
+  docker_once service rm "${service}" >/dev/null 2>&1 || true
+}
+
+remove_own_psql_services() {
+  local file
+  for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
+}
+
+# ==== 11. Rows ========================================================================================================
+# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
+# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
+# approval, except on a new copy of a node that is still closed to clients.
+#
+# State in $RUN_DIR: id
+# State in plan-recovery/, on disk or in etcd: approvals, began, repairs, timelines, verdicts
+
+# == losses.sh
+# A loss records which commits a node has missed from another node, the origin. Its times are commit times on the
+# origin's clock, in seconds. There are two forms:
+#   {node, origin, after, before}    the origin's commits between these two times
+#   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
+
+# Saves a warning that rows may be missing (a "repair note"), for cases that comparing the nodes cannot reveal.
+# Verification repeats the warning until the operator deletes its file. The timestamp makes the warning count as new,
+# even if the rows were already compared after an identical earlier one.
+save_missing_rows_warning() {
+  local database="$1" note="$2"
+  local time
+  printf -v time ' (noted %(%F %T)T)' -1
+  run mkdir -p -- plan-recovery/repairs
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == acceptance.sh
+# A database that needs a repair or is at risk keeps recover.sh from exiting with 0, until the operator corrects or
+# accepts what was found. An acceptance covers only the findings that were shown with its ID. It ends with the finding
+# or with the recovery, so the same finding counts again if it comes back.
+
+save_changed_acceptances() {
+  local changed report
+  changed=$(jq -c 'select(any(.actions[]; . == "accept"))' <<<"${REPORTS}")
+  while IFS= read -r report && [[ -n "${report}" ]]; do
+    # Rarely: --accept is given, or an accepted finding is gone
+    save_acceptance "${report}" </dev/null
+  done <<<"${changed}"
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+require_host_and_etcd_credentials() {
+  require_expected_host_and_tools
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    require_ca_certificate "${directory}"
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+require_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_expected_host_and_tools() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_interface_with_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(print_nat_advice "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin_nat
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Prints the given advice to remove a host, unless the host's original machine is known to be still running.
+print_host_removal_advice() {
+  local host="$1" advice="$2"
+  if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
+}
+
+# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
+# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
+# would lack: the same node in the orchestrator, a listening etcd, or an initialized API.
+is_old_machine_up() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-}" state
+  is_machine_answering "${api_url}" || return
+  if describe_if_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+    return 0
+  fi
+  is_listening "${api_url}" 1.3 || return
+  state=$(probe_api "${api_url}" 2) || abort
+  [[ "${state}" != 'uninitialized' ]]
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin_nat() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_recovery_number
+}
+
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_recovery_number() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, VOTERS
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
+
+# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
+probe_member_health() {
+  local host="$1"
+  local client_url health='' reason
+  if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
+    && [[ "${health}" == *'"health":"true"'* ]]; then
+    echo healthy
+  else
+    reason=$(jq -r '.reason // empty' <<<"${health}" 2>/dev/null) || reason=''
+    echo "etcd on ${host} is not healthy${reason:+: ${reason}}"
+  fi
+}
+
+# Prints the etcd client URL of a server. A server that was added after the recovery is not in the inventory, so its URL
+# is read from the member list.
+get_client_url() {
+  local host="$1"
+  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
+    echo "${CLIENT_URL_OF["${host}"]}"
+  else
+    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+  fi
+}
+
+report_fault_tolerance() {
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  if ((count < 3)); then
+    state+='; the cluster cannot survive another server failure'
+  else
+    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
+  fi
+  advise "${state}"
+  record_event voters text="${state}"
+  add_to_summary "Cluster: ${state}"
+  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
+  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# == etcd-server.sh
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # nor the names
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  detect_new_server_addresses "${HOST_STATES}"
+}
+
+load_host_entries() {
+  if ! read_host_entries; then
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
+# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
+# answer on its own API.
+probe_health_of_hosts() {
+  local since="$1"
+  local statuses
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
+}
+
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state:-not listed}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+detect_new_server_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Detects client hosts (those without an etcd member) whose IP address has changed. A different address in the API's
+# list of hosts is not enough, because a host may always have reported an address other than the inventory's. The host's
+# API must also be unreachable at the known address, and listening at the reported one.
+detect_new_client_addresses() {
+  local host_states="$1"
+  local host addresses known url
+  for host in "${CLIENTS[@]}"; do
+    addresses=$(sed -n "s/^${host} [^ ]* [^ ]* //p" <<<"${host_states}")
+    known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
+    if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
+    if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then set_host_address "${host}" "${addresses%% *}"; fi
+  done
+}
+
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == voters.sh
+
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
+list_voting_members() {
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
+}
+
+# Sets VOTERS to the voting members.
+load_voters() {
+  local listing
+  listing=$(list_voting_members | cut -d ' ' -f 1 | sort -V)
+  mapfile -t VOTERS <<<"${listing}"
+}
+
+# Requires that every voting member is healthy.
+require_healthy_voters() {
+  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
+    die_timed_out "${LAST_STATE}" \
+      'if that host is down, start it, or see one-server-down.md. If it is up, run triage.sh there. Then run this script again'
+  fi
+}
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
+#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == repair-script.sh
+# Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
+# databases start it through these functions.
+
+# Requires that the options for row repair name only databases that exist.
+# Otherwise a misspelled database name would silently leave that database's rows unrepaired.
+require_valid_repair_options() {
+  local flag choices choice
+  for flag in --source-of-truth --compare --rebuild --open-node; do
+    choices="${OPTIONS["${flag}"]:-}"
+    for choice in ${choices//,/ }; do require_known_database "${choice%=*}" "${flag}"; done
+  done
+}
+
+may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
+
+# Runs the repair script for a database with this script's options, and returns its exit status.
+run_repair_script() {
+  local database="$1" arguments=("${@:2}")
+  local script="${SELF%/*/*}/databases/repair.sh"
+  local given
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --approve --source-of-truth \
+    --compare --compare-for --no-repair --rebuild --ask) || abort
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  run_child_script "repair.${database}" "${script}" --host "${HOST}" --recovery-host "${RECOVERY_HOST}" \
+    --database "${database}" "${arguments[@]}" "${options[@]}" </dev/null >&3
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the databases that --restore-database has named. The API does not list such a database until its restore has
+# created it again.
+list_databases_to_restore() {
+  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
+}
+
+# Requires that a database named in an option exists, or is waiting to be restored from its backups.
+require_known_database() {
+  local database="$1" option="$2"
+  local known requested
+  known=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if is_listed "${database}" "${known}"; then return 0; fi
+  requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
+  if is_listed "${database}" "${requested}"; then return 0; fi
+  known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u | sort -V)
+  die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
+}
+
+get_database() {
+  local database="$1"
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_control_plane_etcd_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
+# base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
+# changed them, because logging in to etcd takes as long as the query itself.
+get_instance_credentials() (
+  local database="$1" instance="$2"
+  local lock records access
+  exec {lock}>>"${SCRATCH}/access"
+  flock "${lock}" || return # several instances are queried in parallel
+  if ! grep -q "^${instance} " "${SCRATCH}/access"; then
+    records=$(read_etcd_database_state "/resource_state/${database}" 3>&2) || return 1
+    access=$(jq_list_instance_access -r <<<"${records}") || return
+    echo "${access}" >>"${SCRATCH}/access"
+  fi
+  grep -m 1 "^${instance} " "${SCRATCH}/access"
+)
+
+cache_instance_credentials() {
+  local records="$1"
+  jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_instances_without_data() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
+}
+
+# Prints the instances that an operator stopped through the API.
+list_stopped_instances() {
+  local database="$1"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, which this host's etcd data knows nothing about.
+
+# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
+# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
+# `HOST unknown` for each that accepts connections but does not answer.
+probe_old_cluster() {
+  local voters="$1" seconds="$2"
+  local host outsiders=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
+  done
+  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+}
+
+probe_server_outside_cluster() {
+  local seconds="$1" host="$2"
+  local state voters
+  state=$(probe_server "${host}" "${seconds}") || return
+  if ! is_one_of "${state}" serving unknown; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
+  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
+require_no_etcd_at_old_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_interface_with_address "${former}"; then continue; fi
+    url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
+# machine is up. Otherwise fails.
+describe_if_node_ready() {
+  local host="$1"
+  local state
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
+  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_expected_outcome "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# Requires that the Swarm has a leader.
+require_swarm_leader() {
+  if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
+  if [[ "${LAST_STATE}" != 'none' ]]; then
+    die 75 'could not ask Docker whether the Swarm has a leader' 'correct the error above, then run this script again'
+  fi
+  die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+    'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == revival.sh
+
+# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+require_working_swarm() {
+  if has_started_restored_cluster && has_too_few_managers; then
+    die 75 'the Swarm has lost its quorum again' \
+      'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
+  fi
+  require_swarm_leader
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Requires that Docker's overlay networking is not down.
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
+    die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
+  fi
+}
+
+probe_overlay_networking() {
+  local sockets status=0
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946') || status=$?
+  if ((status > 128)); then return "${status}"; fi
+  if ((status != 0)); then
+    echo unsupported
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+    echo finished
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
+    echo started
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
+has_recovery_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started_restored_cluster() { has_recovery_stage started finished; }
+
+# ==== 8. Swarm ========================================================================================================
+
+# == restart.sh
+
+# Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
+# host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
+# restarted under any policy, because Swarm cannot remove a mount without a restart.
+# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster. It
+# skips this host too if all other servers are new, because then no server from the old cluster has rejoined.
+select_hosts_to_restart() {
+  local policy="$1"
+  local host saved_delay
+  local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
+  RESTARTS=()
+  if [[ "${policy}" == 'all-at-once' ]]; then
+    candidates=("${CLIENTS[@]}" "${candidates[@]}")
+  elif ((${#VOTERS[@]} < 3)); then
+    advise 'No server is restarted, because stopping any of them would lose quorum. Run this script again once there are three voting members'
+    return
+  fi
+  for host in "${candidates[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
+    if [[ -n "${saved_delay}" ]] || has_marker_file "restarting.${host}"; then
+      RESTARTS+=("${host}")
+    elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
+      continue
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_any_host_restart; }; then
+      RESTARTS+=("${host}")
+    fi
+  done
+}
+
+has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/gate.sh
+
+# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
+
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == stack.sh
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_service_node_constraints() {
+  local deployed host
+  local -a stack_services=()
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  if [[ -z "${deployed}" ]]; then return 0; fi
+  for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
+  docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
+    | (.Name | ltrimstr($prefix)) + " "
+      + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
+}
+
+# Prints a stack file in which each node.id constraint names the Swarm node to which its service is pinned now. `pins`
+# has a line of SERVICE NODE_ID for each service.
+get_corrected_stack() {
+  local file="$1" pins="$2"
+  PINS="${pins}" awk '
+    BEGIN { count = split(ENVIRON["PINS"], words); for (i = 1; i < count; i += 2) node_of[words[i]] = words[i + 1] }
+    /^ *[^ #\r]/ {
+      indent = match($0, /[^ ]/)
+      if (indent <= service_indent) service = ""
+      key = $1
+      gsub(/["\047\r]/, "", key)
+      if (service == "" && sub(/:$/, "", key) && key in node_of) { service = key; service_indent = indent }
+      if (service != "" && match($0, /node\.id *== */)) {
+        head = substr($0, 1, RSTART + RLENGTH - 1)
+        tail = substr($0, RSTART + RLENGTH)
+        sub(/^[a-z0-9]+/, node_of[service], tail)
+        $0 = head tail
+      }
+    }
+    { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
+}
+
+# Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
+# Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
+assess_stack_file() {
+  PINS=$(get_service_node_constraints)
+  CORRECTED_STACK=''
+  if [[ ! -s "${STACK_PATH}" ]]; then return; fi
+  CORRECTED_STACK=$(get_corrected_stack "${STACK_PATH}" "${PINS}")
+  if [[ "${CORRECTED_STACK}" == "$(<"${STACK_PATH}")" ]]; then CORRECTED_STACK=''; fi
+}
+
+is_stack_file_update_unsaved() {
+  local file="${STACK_PATH}.corrected"
+  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
+}
+
+warn_about_outdated_stack_file() {
+  local name node host file="${STACK_PATH}" is_outdated='no' removed=''
+  local -a pin_files=("${RUN_DIR}/pins")
+  if [[ -n "${CORRECTED_STACK}" ]]; then
+    remind "${STACK_PATH} still refers to replaced Swarm nodes or old IP addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
+    file+='.corrected' is_outdated='yes'
+  fi
+  if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
+  while read -r name node; do
+    if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      is_outdated='yes'
+    fi
+  done <<<"${PINS}"
+  if [[ "${is_outdated}" == 'yes' ]]; then report_deploy_command "${file}"; fi
+  for host in "${HOSTS[@]}"; do
+    if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
+  done
+  if [[ -n "${removed}" ]]; then
+    warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
+  fi
+}
+
+# Prints a deploy command with "--resolve-image never", with which each service keeps the image that it is running. By
+# default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests, and
+# a substitute registry gives them other digests. Either way, the old hosts have no image of that name, and their
+# Control Planes stop.
+report_deploy_command() {
+  local file="$1"
+  local command place="on ${HOST}"
+  if [[ -f "${file}" ]]; then
+    report_image_changes "${file}"
+    if has_stack_variables "${file}"; then place+=', with the variables that the file uses exported'; fi
+  else
+    file='YOUR_STACK_FILE' place='on a Swarm manager'
+  fi
+  printf -v command 'docker stack deploy --resolve-image never --compose-file %q %q' "${file}" "${STACK}"
+  remind "when you next deploy the stack, use --resolve-image never, so that each host keeps its current image. Run ${place}: ${command}"
+}
+
+# Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
+# only if the stack file names the same image as at the last deploy, which the label com.docker.stack.image records.
+report_image_changes() {
+  local file="$1"
+  local stack deployed host images running previous next
+  stack=$(read_stack_file "${file}")
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
+    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # the image depends on a shell variable
+    images=$(get_service_spec "${SERVICE_OF["${host}"]}" \
+      '"\(.TaskTemplate.ContainerSpec.Image) \(.Labels["com.docker.stack.image"])"')
+    read -r running previous <<<"${images}"
+    if is_one_of "${next}" "${running}" "${previous}"; then
+      continue
+    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_tag "${running}"; then
+      remind "before the next deploy, give the image on ${host} the name that the stack file uses. Run there: docker tag ${running} ${next}"
+    else
+      remind "before the next deploy, check the image of ${host}: it runs ${running}, but ${file} has ${next}. Correct the file, or pull or load that image there"
+    fi
+  done
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == etcd-members.sh
+
+are_voters_recorded() {
+  local voters="$1"
+  has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
+}
+
+# Prints for how many seconds a Patroni may still know too few etcd members to survive the next failure. `voters` is the
+# output of list_voting_members. `records` is that of read_etcd_database_state, if the caller has it.
+get_seconds_until_members_are_known() {
+  local voters="$1" records="${2:-}"
+  local lifetime recorded now age=0
+  if ! may_patroni_lack_members "${voters}"; then echo 0 && return; fi
+  if are_voters_recorded "${voters}"; then
+    recorded=$(date -r "${RUN_DIR}/voters" +%s) && now=$(date +%s) || return
+    age=$((now > recorded ? now - recorded : 0)) # the clock may have been set back
+  fi
+  if [[ -z "${records}" ]]; then records=$(read_etcd_database_state) || return; fi
+  lifetime=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")).value
+    | 10 * (.ttl // 30) + (.loop_wait // 10)] | max // 0' <<<"${records}") || return
+  echo "$((age < lifetime ? lifetime - age : 0))"
+}
+
+# Fails if no list of members can be too short, however old it is. Without a restore, every list has a majority of the
+# members, and fewer than three members survive no failure anyway.
+# A Patroni that the recovery host's restart has not disturbed is connected to another member, and so knows two. That is
+# enough for the one failure that up to four members survive. In a larger cluster, every member must have restarted.
+may_patroni_lack_members() {
+  local voters="$1"
+  local host
+  local -a members
+  mapfile -t members <<<"${voters}"
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_marker_file started || ((${#members[@]} < 3)); then return 1; fi
+  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # an earlier release has verified it
+  if ! are_voters_recorded "${voters}"; then return 0; fi
+  if ((${#members[@]} < 5)); then members=("${HOST}"); fi
+  for host in "${members[@]%% *}"; do
+    if [[ "${RUN_DIR}/voters" -nt "${RUN_DIR}/restarted.${host}" ]]; then return 0; fi # also if it has never restarted
+  done
+  return 1
+}
+
+# Succeeds if restarting this host's Control Plane is the way to make Patroni ask for the members. A restart and the
+# check of the leases take about a minute, so a shorter wait is better.
+should_restart_for_patroni() {
+  local voters remaining
+  if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi
+  voters=$(list_voting_members) || die_etcd_unreadable
+  remaining=$(get_seconds_until_members_are_known "${voters}") || abort
+  ((remaining > 60))
+}
+
+# Succeeds if another voting member is at the address that it had before the incident. While the recovery host is
+# restarting, Patroni falls back on the addresses that it was started with. If none of them answered, the restart could
+# make primaries step down.
+has_voter_at_former_address() {
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_one_of "${host}" "${VOTERS[@]}" && ! has_moved "${host}" && ! is_listed "${host}" "${DESTROYED_HOSTS}"; then
+      return 0
+    fi
+  done
+  return 1
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_etcd_state_under_key_root() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# Prints the value of a key, or nothing. Fails if etcd does not answer.
+get_record() {
+  local key="$1"
+  etcdctl_timed get --print-value-only "${key}"
+}
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == incident.sh
+
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+# Succeeds if no host has been restored, removed or added since the last verification.
+is_verified() {
+  local record="$1"
+  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == corrected-inventory.sh
+# Writes a copy of the inventory with the new addresses.
+
+# Prints the bundle's inventory, updated for hosts whose IP address has changed. Prints nothing if no address has
+# changed, or if this script was copied without the rest of its bundle.
+get_inventory_with_new_addresses() {
+  local file="${SELF%/*/*}/inventory.json"
+  if has_any_address_changed && [[ -f "${file}" ]]; then replace_former_addresses . <"${file}"; fi
+}
+
+is_inventory_update_unsaved() {
+  local corrected file='plan-recovery/inventory.json'
+  corrected=$(get_inventory_with_new_addresses) || abort
+  [[ -n "${corrected}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${corrected}" ]]
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == leases.sh
+# Checks that every Patroni is still connected to etcd. Postgres alone cannot show that: it looks healthy for a while
+# after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
+# disappears from etcd when its lease expires.
+
+# Prints how many seconds to wait until a Patroni member key in etcd proves that its Patroni is connected. A Patroni can
+# lose its connection when etcd restarts, but a new etcd leader renews every lease, so even the key of a disconnected
+# Patroni survives for one TTL after the last restart.
+get_seconds_until_leases_expire() {
+  local records="$1"
+  local ttl marker modified now age restarted=0 margin=2
+  ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
+  for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
+    if [[ ! -e "${marker}" ]]; then continue; fi
+    modified=$(date -r "${marker}" +%s)
+    if ((modified > restarted)); then restarted="${modified}"; fi
+  done
+  now=$(date +%s)
+  age=$((now > restarted ? now - restarted : 0)) # the clock may have been set back
+  echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
+}
+
+wait_for_patroni_leases_to_expire() {
+  local deadline="$1"
+  local remaining
+  remaining=$((deadline - $(get_uptime)))
+  if ((remaining <= 0)); then return 0; fi
+  info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+  sleep "${remaining}"
+}
+
+list_patroni_members() {
+  local records="$1"
+  jq -c '.patroni | [keys[] | select(contains("/members/"))] + [to_entries[] | select(.key | endswith("/leader")).value]' \
+    <<<"${records}"
+}
+
+# To save time, the databases are first checked while the script waits for stale Patroni leases to expire. This function
+# prints the reports of that early check that are still valid. No Patroni member or leader may have changed since, and a
+# report must be neither BROKEN nor waiting for something to catch up.
+filter_still_valid_reports() {
+  local reports="$1" members_before="$2" records="$3"
+  local members
+  members=$(list_patroni_members "${records}")
+  if [[ "${members}" == "${members_before}" ]]; then jq -c 'select(.is_settled and .status != "BROKEN")' <<<"${reports}"; fi
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == swarm/instance-control.sh
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
+
+describe_how_to_restart_instance() {
+  local instance="$1"
+  echo "run \"docker service ls -qf label=pgedge.instance.id=${instance}" \
+    "| xargs docker service update --force --no-resolve-image\""
+}
+
+# == list-instance-access.jq
+
+# Reads the result of read_etcd_database_state, and prints the connection details of each instance: see
+# get_instance_credentials. An instance that a running update has just created is not in the Control Plane's records
+# yet. Its address comes from its Patroni member key, and the superuser certificate of any other instance of the
+# database is valid for it.
+jq_list_instance_access() {
+  jq '
+    .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
+    | .["common.postgres_certs"] as $certificates
+    | [.["database.instance"] // {} | to_entries[]
+      | {id: .key} + (.value.attributes.connection_info | values) + $certificates[.key].attributes]
+    | .[], first(.[]) + ($keys | to_entries[] | select(.key | startswith("\($database):"))
+      | {id: (.key | sub(".*/"; ""))} + (.value | objects.conn_url | strings
+        | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")))
+    | "\(.id) \(.PeerHost) \(.PeerPort) \(.ca_cert) \(.superuser_cert) \(.superuser_key) "
+      + "\(.PeerSSLRootCert) \(.PeerSSLCert) \(.PeerSSLKey)"' "$@"
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == build-context.jq
+
+# Builds the input that the checks of all databases share: the etcd keys from read_etcd_database_state, and this run's
+# options and state. The Control Plane's resources are left out, because they contain private keys.
+jq_build_context() {
+  jq '
+    {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart, has_new_voters: ($unknown_for > 0),
+      is_from_backup: ($source == "backup"), failed_before: ($failed / "\n" - [""]), approved: ($approved / ","),
+      compared: ($compared / "," | map(sub("=.*"; "")) | unique), may_read_rows: ($skips_rows == "")}}' "$@"
+}
+
+# == select-facts.jq
+
+# Collects what verification knows about a database before it queries Postgres. Reads the API's description of the
+# database, and the etcd keys and options from inspect_databases. Prints three lines: the database's name in Postgres,
+# the node metadata saved at the last backup (still encoded), and the collected facts as JSON. The facts contain no
+# secrets and no user rows, so they can be logged.
+jq_select_facts() {
+  jq '
+    # A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control
+    # Plane puts the rules for their users ahead of this one.
+    def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
+    def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
+
+    # Returns the nodes that are closed to clients. The API stores a new spec before applying it, so a node can still
+    # reject clients although its spec no longer has the pg_hba.conf rule. The database'\''s removal record in etcd
+    # ($record) therefore lists the node as closed until the update that opens the node has succeeded.
+    def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
+
+    input as $database | $database as {$id, $spec} | input as {$etcd, $run}
+    | [inputs | select(.id == $id)][0] as $earlier
+    | (($etcd.removed[$id] | select(.created_at == $database.created_at)) // {hosts: {}}) as $removal
+    | def own: with_entries(select(.key | startswith("\($id)/")));
+      def node: "\($id):\(.name)" as $scope | {name, hosts: .host_ids,
+        has_backups: ((.backup_config // $spec.backup_config) != null),
+        is_held: ($etcd.holds | has($scope)), is_promoting: ($etcd.promotions | has($scope)),
+        is_paused: ($etcd.patroni["\($scope)/config"].pause == true),
+        leaders: ([$etcd.patroni["\($scope)/history"][]? | select(.[4]) | {"\(.[0] + 1)": .[4]}] | add),
+        checked_timelines: [$etcd.timelines | keys[] | select(startswith("\($scope)/")) | ltrimstr("\($scope)/")],
+        is_closed: IN(.name; $database | list_closed_nodes($removal)[]),
+        lacks_backup: IN(.name; $removal.first_backups[]?)};
+      def instance: {id, host: .host_id, node: .node_name, status: .state, error, first: $earlier.instances[.id].first,
+        is_registered: ($etcd.patroni["\($id):\(.node_name)/members/\(.id)"] != null),
+        refuses_failover: ($etcd.patroni["\($id):\(.node_name)/members/\(.id)"].tags.nofailover == true),
+        is_quarantined: IN(.id; $etcd.quarantine[].id)};
+    $spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
+    {$id, $run, name: $spec.database_name, state: $database.state,
+      nodes: INDEX($spec.nodes[] | node; .name), instances: INDEX($database.instances[]? | instance; .id),
+      services: [$database.service_instances[]? | {id: .service_id, host: .host_id, state}],
+      removed_hosts: (($removal.hosts | keys) - [$spec | .nodes, .services | .[]?.host_ids[]] - ($etcd.retired | keys)),
+      postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
+      is_being_rebuilt: ($removal.closed[0] != null),
+      notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
+      verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished,
+        choices: [.plan_id, .questions[]?.choices[]?.id | values]}),
+      accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
+      accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == swarm/database-instances.sh
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases || return
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_how_to_stop_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+can_query_database() { true; }
+
+get_connection_string() {
+  local database="$1" instance="$2"
+  local access host port ca certificate key
+  access=$(get_instance_credentials "${database}" "${instance}") || return
+  read -r _ host port _ _ _ ca certificate key <<<"${access}"
+  echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == list-questions.jq
+
+# Prints INSTANCE SUBJECT ARGUMENT for each query in one $round of the verification. SUBJECT says which query to run.
+#   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
+#              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
+#   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove
+#              nothing about an idle primary. A replica can be streaming although its history has diverged from its
+#              primary's, so each of the two is also checked for the latest commits of the other
+#   arrivals   checks that the sync events have arrived and the segments are archived, and then looks for signs that
+#              the nodes have diverged
+jq_list_questions() {
+  jq '
+    # Merges the query results of each instance into the facts that verification has gathered about a database.
+    # Verification may make several attempts. For each primary, the sync event, latest commits and WAL segment of the
+    # first attempt are saved as `first`, and later attempts keep testing against those. On a busy database,
+    # subscribers, replicas and the archiver would never catch up with targets that moved at each attempt.
+    def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
+      | (.instances[] | select(.state.is_primary)) |=
+        (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
+
+    read_answers | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}
+    | [$db.instances[] | select(.node == $node and .state.is_primary == false)] as $replicas
+    | if $round == "states" then "\($id) \("state", "readiness", (select($has_peers) | "spock", "progress"))"
+      elif .state.is_primary | not then empty
+      elif $round == "probes" then
+        (select($has_peers) | "\($id) sync_event"),
+        (select(.state.is_archiving) | "\($id) segment"),
+        (select(any([.readiness.ready_slots[]?] - ($replicas[] | [.readiness.ready_slots[]?]); . != []))
+          | "\($id) \("snapshot", "open_transactions")"),
+        "\($replicas[].id) contains:\($id) \(.first.commits | values)",
+        ($replicas[] | "\($id) contains:\(.id) \(.state.commits | values)")
+      else
+        "\($id) archived \(.first.segment | values)",
+        (select($has_peers) | "\($id) received"),
+        (select(.spock and $db.run.purpose == "verdict")
+          | "\($id) irregularities \($db.verdict.checked[$node] // "")", "\($id) schema")
+      end' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == instance-state.sql
+
+# The state of an instance:
+#   is_primary, timeline, position   its role, and its timeline and position in the WAL
+#   history      a checksum of its timeline history file. Two instances that were promoted separately can have the
+#                same timeline number, but different WAL
+#   is_replaying it still has WAL to replay, so it may have more commits than it shows. `replay_wait` is the wait
+#                event of its startup process
+#   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
+#                a transaction that Spock applies keeps the commit time of the node where it originated
+#   next_xid     the next transaction id
+#   replicas     the instances that stream from it
+#   slots        the number of its logical replication slots
+#   is_read_only refuse-writes.sql is in force
+#   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for one to connect
+IFS= read -rd '' SQL_INSTANCE_STATE <<'SQL' || true
+    WITH xids AS (
+        SELECT n, (n % 4294967296)::text AS id
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(next - 100000, next - 1) AS n
+        WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
+      commits AS (
+        SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
+      latest AS (
+        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
+      place AS (
+        SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
+      -- The control file keeps the old timeline for minutes after a switchover, but the name of the current WAL
+      -- segment already has the new timeline.
+      segment AS (
+        SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
+        FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name
+        WHERE name ~* ('^[0-9A-F]{8}' || lpad(to_hex(byte >> 32), 8, '0')
+          || lpad(to_hex(byte % 4294967296 / bytes_per_wal_segment), 8, '0') || '$'))
+    SELECT jsonb_build_object(
+      'is_primary', NOT pg_is_in_recovery(),
+      'timeline', timeline,
+      'position', lsn,
+      'history', encode(sha256(pg_read_binary_file(
+        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
+      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
+        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'replay_wait', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
+      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
+      'next_xid', pg_snapshot_xmax(pg_current_snapshot())::text::bigint,
+      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
+      'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'is_read_only', EXISTS (SELECT FROM pg_file_settings
+        WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
+      'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
+        WHERE names <> '' AND name = 'synchronous_commit' AND NOT pg_is_in_recovery()
+          AND (reset_val NOT IN ('off', 'local') OR EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'))
+          AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
+            < coalesce(substring(names, '(\d+) *\(')::int, 1)),
+      'has_spock', to_regclass('spock.subscription') IS NOT NULL,
+      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
+    FROM place, segment, pg_control_checkpoint(), pg_control_recovery(),
+      greatest(timeline_id, min_recovery_end_timeline, segment_timeline) AS timeline
+SQL
+
+# ==== 16. Verification ================================================================================================
+
+# == instance-readiness.sql
+
+# Returns the facts that decide whether this instance is ready for the next failure:
+#   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
+#   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
+#                    until its initial synchronization has finished
+#   lacks_snapshots  Spock could give the copied slots a consistent snapshot, but does not, because the setting that
+#                    names their database is empty
+#   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` is the
+#                    parameter that requires them, `absent` lists their slots, and `others` is its value without them
+IFS= read -rd '' SQL_INSTANCE_READINESS <<'SQL' || true
+    WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
+      standbys AS (
+        SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,
+          coalesce(string_agg(quote_literal(slot[1]), ', ') FILTER (WHERE active), quote_literal('')) AS others
+        FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
+        LEFT JOIN pg_replication_slots ON slot_name = slot[1]
+        WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
+        -- Spock can be configured to wait for only some of the listed standbys.
+        HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
+          < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
+    SELECT jsonb_build_object(
+      'etcd_hosts', (SELECT array_agg(host[1])
+        FROM regexp_replace(current_setting('data_directory'), '/data/pgdata$', '') AS directory,
+          pg_read_file(directory || '/configs/patroni.yaml', 0, 1000000, true) AS config,
+          regexp_matches(substring(config, '(?n)^etcd3:\n(?: .*\n)* +hosts:((?:\n +- .*)+)'), '[][\w.:-]+:\d+', 'g') AS host),
+      'ready_slots', ARRAY(SELECT slot_name FROM slots
+        WHERE confirmed_flush_lsn IS NOT NULL AND NOT temporary AND wal_status <> 'lost'),
+      'invalid_slots', ARRAY(SELECT slot_name FROM slots WHERE wal_status = 'lost'),
+      'has_feedback', current_setting('hot_standby_feedback')::boolean,
+      'lacks_snapshots', current_setting('spock.failover_slots_database', true) = ''
+        AND current_setting('server_version_num')::int >= 160000
+        AND current_setting('sync_replication_slots', true) IS DISTINCT FROM 'on',
+      'hides_discards', current_setting('spock.exception_logging', true) = 'none',
+      'awaited_slots', (SELECT to_jsonb(standbys) FROM standbys WHERE absent IS NOT NULL LIMIT 1))
+SQL
+
+# ==== 10. Databases ===================================================================================================
+
+# == node-profile.sql
+
+# Returns a node's profile: the replication metadata that is local to each Spock node, and may therefore differ on
+# every other node. A replica returns nothing.
+#   system          its system identifier. A copied node gets a new one, but a restore from a backup keeps the old one
+#   source          the node that it was copied from, if it still subscribes to that node
+#   sets            {SET: [insert, update, delete, truncate]}
+#   tables          {TABLE: [{set, columns, filter}]}. `parents` has {TABLE: true} for each partitioned table, and
+#                   `partitions` the same for each partition
+#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   copied_mb       the megabytes that running table copies have received, or null
+#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
+#   sequences       {SEQUENCE: {...}} with the next value and the column that the sequence feeds. The numbers are
+#                   strings, because jq would round 64-bit integers
+#   views           [{name, is_populated}] of the materialized views, in the order of their creation
+IFS= read -rd '' SQL_NODE_PROFILE <<'SQL' || true
+    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
+    BEGIN
+      -- Read each sequence directly, because pg_sequences does not show the next value of an unused sequence.
+      FOR sequence IN
+        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
+      LOOP
+        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
+        states := states || state;
+      END LOOP;
+      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
+    END $$;
+    WITH relations AS (
+        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
+        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
+          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
+      memberships AS (
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
+          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        -- Print row filters under the search path of the user, so that they match the text saved at earlier backups.
+        -- Changing the path is safe, because this query has already been parsed when the setting takes effect.
+        WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
+        GROUP BY 1),
+      consumers AS (
+        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
+        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
+        UNION ALL
+        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
+      sequences AS (
+        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
+          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
+          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
+          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
+          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
+        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
+          AS (id oid, last_value numeric, is_called boolean)
+        JOIN pg_sequence ON seqrelid = id
+        JOIN relations s ON s.oid = id
+        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
+          JOIN pg_attribute ON attrelid = relation AND attnum = number
+            AND atttypid IN (SELECT oid FROM pg_type
+              WHERE coalesce(nullif(typbasetype, 0), oid) = ANY ('{int2,int4,int8,numeric}'::regtype[]))) ON sequence = s.oid
+        ORDER BY s.oid, t.oid),
+      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
+      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
+    SELECT jsonb_build_object(
+      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
+      'system', (SELECT system_identifier::text FROM pg_control_system()),
+      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
+      'sets', (SELECT jsonb_object_agg(set_name,
+        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
+      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
+        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
+      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
+      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
+      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
+        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
+      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
+        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
+      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
+      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
+        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
+      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
+        WHERE relkind = 'm' ORDER BY oid),
+      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
+      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
+    WHERE NOT pg_is_in_recovery()
+SQL
+
+# == progress.sql
+
+# Returns how far this node has applied the commits of each provider, as {PROVIDER: {...}}:
+#   slot           the name of the subscription's slot on the provider
+#   is_listening   the apply worker has been running for at least 30 s, and is waiting for data
+#   is_down        Spock reports the subscription as down
+#   lsn            the position in the provider's WAL at which the subscription would resume. WAL replay does not
+#                  advance this position, so on a replica or after a crash it is too low until the next change arrives
+#   replayed_lsn   the highest position that WAL replay has seen. It may refer to an earlier provider of the same name
+#   recorded_lsn   the position according to spock.progress. It too may refer to an earlier provider of that name
+#   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
+#   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
+IFS= read -rd '' SQL_PROGRESS <<'SQL' || true
+    WITH applied AS (
+        SELECT c.roident, max(c.timestamp) AS at
+        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 100000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
+    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
+      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
+        AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
+      'is_down', CASE WHEN NOT pg_is_in_recovery() THEN
+        EXISTS (SELECT FROM spock.sub_show_status() WHERE subscription_name = s.sub_name AND status = 'down') END,
+      'is_stopped_by_exception', NOT s.sub_enabled AND current_setting('spock.exception_behaviour', true) = 'sub_disable'
+        AND EXISTS (SELECT FROM spock.exception_log WHERE operation = 'SUB_DISABLE' AND strpos(error_message, s.sub_name) > 0),
+      'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
+      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
+      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
+      'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
+      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
+        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
+    FROM spock.subscription s
+    JOIN spock.node n ON n.node_id = s.sub_origin
+    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
+    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
+    LEFT JOIN applied a ON a.roident = n.node_id
+SQL
+
+# == sync-event.sql
+
+# Writes a Spock sync event, a marker without user data that is sent to every subscriber, and returns its WAL position.
+# Writes: a message in the WAL
+IFS= read -rd '' SQL_SYNC_EVENT <<'SQL' || true
+    SELECT spock.sync_event() - '0/0'
+SQL
+
+# ==== 16. Verification ================================================================================================
+
+# == close-wal-segment.sql
+
+# Closes the current WAL segment, and returns its name.
+# Writes: the rest of the segment
+IFS= read -rd '' SQL_CLOSE_WAL_SEGMENT <<'SQL' || true
+    SELECT to_jsonb(pg_walfile_name(pg_switch_wal() - 1))
+SQL
+
+# == log-standby-snapshot.sql
+
+# Logs a standby snapshot on a primary. A replica's copy of a logical slot becomes usable only after the primary's slot
+# has advanced, and on an idle primary the slot cannot advance without this WAL record.
+# Writes: a record in the WAL
+IFS= read -rd '' SQL_LOG_STANDBY_SNAPSHOT <<'SQL' || true
+    DO $$ BEGIN
+      IF to_regproc('pg_log_standby_snapshot') IS NOT NULL THEN PERFORM pg_log_standby_snapshot(); END IF;
+    END $$
+SQL
+
+# ==== 10. Databases ===================================================================================================
+
+# == list-open-transactions.sql
+
+# Describes up to three open transactions that prevent a replication slot from being created or advanced, oldest first.
+IFS= read -rd '' SQL_LIST_OPEN_TRANSACTIONS <<'SQL' || true
+    SELECT to_jsonb(ARRAY(SELECT format('%s, open since %s', name, date_trunc('second', began)) FROM (
+      SELECT format('the transaction of session %s (user %s, application "%s")', pid, usename, application_name), xact_start
+      FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND backend_type = 'client backend'
+        AND application_name NOT LIKE '%\_copy' -- leaves out the sessions in which Spock copies tables
+        AND (xact_start < now() - interval '30 s'
+          OR pid IN (SELECT unnest(pg_blocking_pids(active_pid)) FROM pg_replication_slots))
+      UNION ALL SELECT format('the prepared transaction %L', gid), prepared FROM pg_prepared_xacts) AS open (name, began)
+      ORDER BY began LIMIT 3))
+SQL
+
+# == has-commits.sql
+
+# Returns whether this instance has all of the given commits, {XID: TIME}, which were read from another instance of the
+# same node. A commit matches if its timestamp is the same. Some of Spock's own commits lose their timestamp in WAL
+# replay, so a transaction without one only has to be committed. That check needs a 64-bit transaction id, which is
+# found by counting back from the next id, because the given 32-bit ids wrap around.
+sql_has_commits() {
+  substitute_sql_parameters "$@" <<'SQL'
+    SELECT to_jsonb(bool_and(CASE
+        WHEN time IS NOT NULL THEN time::text = value
+        WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
+          pg_xact_status((next - age)::text::xid8) IS NOT DISTINCT FROM 'committed'
+        ELSE false END))
+    FROM jsonb_each_text(:'commits'), extract(epoch FROM pg_xact_commit_timestamp(key::xid)) AS time,
+      CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next, mod(next - key::bigint, 4294967296) AS age
+SQL
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == is-archived.sql
+
+# Returns whether the archiver has finished a WAL segment and all earlier ones, waiting up to 5 s for it to do so.
+sql_is_archived() {
+  substitute_sql_parameters "$@" <<'SQL'
+    DO $$ BEGIN
+      FOR attempt IN 1..50 LOOP
+        PERFORM FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready';
+        EXIT WHEN set_config('plan.is_archived', (NOT FOUND)::text, false)::boolean;
+        PERFORM pg_sleep(0.1);
+      END LOOP;
+    END $$;
+    SELECT current_setting('plan.is_archived')
+SQL
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == incident.sh
+# After a crash, a node may apply some commits twice. The search for such commits is limited to the current incident, so
+# it needs to know when the incident began. The recovery host knows that time, and other hosts read it from etcd.
+
+# Prints how many seconds ago the incident began, or fails.
+get_incident_age() {
+  local began now
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    began=$(get_incident_start) || return
+  else
+    began=$(get_published_incident_start) || return
+  fi
+  [[ -n "${began}" ]] || return
+  now=$(date +%s) || return
+  echo "$((now > began ? now - began : 0))"
+}
+
+# Prints when the incident began: the start of the recovery in RUN_DIR, or of the earliest recovery attempt in the 24
+# hours before it.
+get_incident_start() {
+  local current first file began
+  if has_marker_file id; then
+    current=$(get_modification_time "${RUN_DIR}/id") || return
+  else
+    current=$(date +%s) || return
+  fi
+  first="${current}"
+  for file in plan-recovery/*-[0-9]*/id; do # this pattern avoids snapshots/, whose file system may hang
+    if [[ ! -e "${file}" ]]; then continue; fi
+    began=$(get_modification_time "${file}") || return
+    if ((began < first && began > current - 86400)); then first="${began}"; fi
+  done
+  echo "${first}"
+}
+
+get_published_incident_start() {
+  read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
+}
+
+# == find-irregularities.sql
+
+# Reports what has gone wrong with this node's replication since its rows were last compared. Reads no application
+# table.
+#   has_discards   Spock has discarded transactions
+#   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
+#   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
+#                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
+#   timelines      the timelines that have begun during the incident or in the day before it, each with the checksum
+#                  of its history file. A node with replicas commits nothing without quorum, so that day is counted
+#                  back from its last own commit before the recovery. A sample of the commits is exact enough
+#   is_copy        its data began as a copy of another instance or of a backup
+#
+# A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
+# repeated commit time, typically after later times. That is only a suspicion, for these reasons:
+# - Spock also repeats the latest time whenever it saves its progress. So only the WAL can tell whether the last commit
+#   before a crash was applied twice.
+# - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. That start is
+#   located by the node's own commits, because replicated commits carry the time of another node's clock.
+# - With delta-apply columns, an old time also reappears after any conflict. There, a repeat counts only if the crash
+#   lies between the two commits.
+sql_find_irregularities() {
+  substitute_sql_parameters "$@" <<'SQL'
+    WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
+      incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
+      outage AS (
+        SELECT coalesce((SELECT timestamp FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+            generate_series(next, greatest(next - 10000000, 3), -100) AS id,
+            pg_xact_commit_timestamp_origin(id::text::xid8::xid)
+          WHERE current_setting('track_commit_timestamp')::boolean AND roident = 0 AND timestamp < began LIMIT 1), began) AS at
+        FROM incident),
+      crash AS ( -- a crash resets the statistics
+        SELECT ended AS at, least(ended, greatest(began, since.at)) AS earliest,
+          ended > began - interval '1 day' AS is_recent
+        FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since, incident
+        WHERE ended > since.at),
+      commits AS (
+        SELECT id, roident, timestamp, row_number() OVER (PARTITION BY roident ORDER BY id) AS place
+        FROM crash, CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 1000000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid)),
+      own AS (
+        SELECT max(id) FILTER (WHERE timestamp <= earliest) AS last_before,
+          min(id) FILTER (WHERE timestamp > at) AS first_after
+        FROM commits, crash WHERE roident = 0),
+      repeated AS (
+        SELECT timestamp, min(id) AS first, max(id) AS last, max(place) - min(place) >= count(*) AS has_come_back
+        FROM commits WHERE roident IN (SELECT node_id FROM spock.node) GROUP BY roident, timestamp HAVING count(*) > 1),
+      suspects AS (
+        SELECT first, last FROM repeated, crash, own
+        WHERE has_come_back AND NOT EXISTS (SELECT FROM pg_attribute WHERE attoptions::text ~ 'delta_apply_function')
+          OR (is_recent OR has_come_back) AND last > coalesce(last_before, 0)
+            AND (timestamp <= at OR is_recent AND (first < first_after OR first_after IS NULL)))
+    SELECT jsonb_build_object(
+      'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
+      'recent_from', (SELECT greatest(began, at) FROM incident, since),
+      'timelines', ARRAY(SELECT jsonb_build_object('timeline', ('x' || left(name, 8))::bit(32)::int,
+          'history', encode(sha256(pg_read_binary_file('pg_wal/' || name)), 'hex'))
+        FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{8}[.]history$' AND modification > (SELECT at FROM outage) - interval '1 day'
+        ORDER BY name),
+      'is_copy', (pg_stat_file('backup_label.old', true)).size IS NOT NULL,
+      'replayed', CASE
+        WHEN (SELECT is_recent AND last_before IS NULL FROM crash, own)
+          AND (SELECT count(*) > 1000000 FROM commits) THEN '{}'
+        ELSE (SELECT ARRAY[min(first), max(last)] FROM suspects HAVING count(*) > 0) END)
+SQL
+}
+
+# == describe-schema.sql
+
+# Returns this node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate.
+# Reads only the catalogs. Materialized views and sequences are left out, because each node has its own, and so are the
+# objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
+# is the form that is saved with a backup for later comparison.
+#
+# Equal schemas can look different. Copying a node prints its expressions and parses them again, which moves casts and
+# parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
+# identified by their definitions, without casts and parentheses.
+IFS= read -rd '' SQL_DESCRIBE_SCHEMA <<'SQL' || true
+    SET TimeZone = UTC;
+    WITH schemas AS (
+        SELECT * FROM pg_namespace
+        WHERE nspname !~ '^(pg_.*|information_schema|spock|snowflake|plan_recovery|plan_comparison)$'),
+      of_extensions AS (SELECT classid, objid FROM pg_depend WHERE deptype = 'e'),
+      relations AS (
+        SELECT oid AS id, oid::regclass::text AS name, * FROM pg_class
+        WHERE relnamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)
+          AND (relkind IN ('v', 'c')
+            OR relkind IN ('r', 'p') AND oid IN (SELECT set_reloid FROM spock.replication_set_table))),
+      routines AS (
+        SELECT oid::regprocedure::text AS name, * FROM pg_proc
+        WHERE pronamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+      types AS (
+        SELECT oid::regtype::text AS name, * FROM pg_type
+        WHERE typtype IN ('e', 'd') AND typnamespace IN (SELECT oid FROM schemas)
+          AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+      lists AS (
+        SELECT name, coalesce(relacl, acldefault('r', relowner)) AS acl FROM relations
+        UNION ALL SELECT format('%s.%I', name, attname), attacl FROM relations JOIN pg_attribute ON attrelid = id
+        UNION ALL SELECT name, coalesce(proacl, acldefault('f', proowner)) FROM routines
+        UNION ALL SELECT format('schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner)) FROM schemas),
+      objects (parent, part, definition) AS (
+        SELECT name, NULL, concat('owned by ', relowner::regrole, CASE WHEN relrowsecurity THEN ', with row security' END)
+        FROM relations
+        UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
+          'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
+          CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
+        FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped
+        LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) WHERE relkind <> 'v'
+        UNION ALL SELECT name, format('option %s of column %I', option_name, attname), option_value
+        FROM relations JOIN pg_attribute ON attrelid = id AND attoptions IS NOT NULL AND NOT attisdropped,
+          pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)'
+        UNION ALL SELECT name, 'replica identity', CASE relreplident WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE (
+          SELECT substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')
+          FROM pg_index WHERE indrelid = id AND indisreplident) END
+        FROM relations WHERE relkind = 'r' AND relreplident <> 'd'
+        UNION ALL SELECT name, 'partition key', pg_get_partkeydef(id) FROM relations WHERE relkind = 'p'
+        UNION ALL SELECT name, format('parent %s', inhparent::regclass), coalesce(pg_get_expr(relpartbound, 0), 'present')
+        FROM relations JOIN pg_inherits ON inhrelid = id
+        UNION ALL SELECT name, format('replication of column %I', attname), 'turned off'
+        FROM relations JOIN spock.replication_set_table ON set_reloid = id AND set_att_list IS NOT NULL
+        JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+        WHERE attname <> ALL (set_att_list)
+        UNION ALL SELECT format('the replication set %s', set_name), NULL, 'for ' || concat_ws(', ',
+          CASE WHEN replicate_insert THEN 'INSERT' END, CASE WHEN replicate_update THEN 'UPDATE' END,
+          CASE WHEN replicate_delete THEN 'DELETE' END, CASE WHEN replicate_truncate THEN 'TRUNCATE' END)
+        FROM spock.replication_set WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql')
+        UNION ALL SELECT name, 'constraint ' || pg_get_constraintdef(c.oid), 'present'
+        FROM (SELECT id, name FROM relations UNION ALL SELECT oid, name FROM types) AS parents
+        JOIN pg_constraint AS c ON id = greatest(conrelid, contypid) WHERE contype NOT IN ('n', 't')
+        UNION ALL SELECT name, concat(CASE WHEN indisunique THEN 'unique ' END, 'index ',
+          substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')), 'present'
+        FROM relations JOIN pg_index ON indrelid = id
+        WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype IN ('p', 'u', 'x'))
+        UNION ALL SELECT name, format('trigger %I', tgname), format('calling %s, mode %s%s', tgfoid::regproc, tgenabled, tgtype)
+        FROM relations JOIN pg_trigger ON tgrelid = id AND NOT tgisinternal
+        WHERE tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'spock'::regnamespace)
+        UNION ALL SELECT name, format('policy %I %s %s %s', polname, polcmd, pg_get_expr(polqual, id), pg_get_expr(polwithcheck, id)),
+          'for ' || array_to_string(ARRAY(SELECT role::regrole::text FROM unnest(polroles) AS role ORDER BY 1), ', ')
+        FROM relations JOIN pg_policy ON polrelid = id
+        UNION ALL SELECT name, NULL, 'version ' || to_hex(hashtext(prosrc)) FROM routines
+        UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
+          FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
+        UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+          string_agg(DISTINCT privilege_type, ', ')
+        -- Ignore grants to the Control Plane's own roles. Each update of the database adds such grants for newly
+        -- created objects, so they may differ between nodes.
+        FROM lists, aclexplode(nullif(acl, '{}'))
+        WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text !~ '^pgedge_' GROUP BY 1, 2),
+      parts AS (
+        SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
+          '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
+        FROM objects GROUP BY 1),
+      local AS (
+        SELECT oid::regclass::text AS name FROM pg_class
+        WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+          AND relnamespace IN (SELECT oid FROM schemas))
+    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
+      'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts
+        UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
+    FROM parts
+SQL
+
+# ==== 10. Databases ===================================================================================================
+
+# == swarm/client-containers.sh
+
+# Prints the name of the idle Swarm service in which this script runs psql. The name uses a hash of the host and the
+# database, because Docker limits names to 63 characters.
+get_psql_service_name() {
+  local database="$1"
+  local digest
+  digest=$(sha256sum <<<"${HOST} ${database}") || return
+  echo "plan-recovery-query-${digest:0:12}"
+}
+
+find_service_container() {
+  local service="$1"
+  docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
+}
+
+probe_psql_service() {
+  local service="$1"
+  local container
+  container=$(find_service_container "${service}") || return
+  if [[ -n "${container}" ]]; then echo "container ${container}"; else probe_service_task "${service}"; fi
+}
+
+# Prints Docker's description of the first Postgres service that has the given label, or fails.
+inspect_postgres_service() {
+  local label="$1"
+  local services
+  services=$(docker_retry service ls --quiet --filter label=pgedge.component=postgres \
+    --filter "label=${label}") || return
+  [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
+}
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || return
+  echo "${state%% *}"
+}
+
+# == configure-session.sql
+
+# Runs at the start of every Postgres session of these scripts, and overrides the user's settings that could disturb
+# them. In particular, the user's search path could let a user-defined function shadow a built-in one and run as the
+# superuser.
+# Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
+# applications and of a row repair still wait.
+IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET ROLE NONE;
+    SET search_path = pg_catalog, pg_temp;
+    DO $$ BEGIN
+      PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
+        ('statement_timeout', '0'), ('transaction_timeout', '0'), ('lock_timeout', '1 min'),
+        ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
+        ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
+        ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
+        ('client_min_messages', 'error'), ('jit', 'off'), ('synchronous_commit', 'local'),
+        ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
+    END $$;
+SQL
+
+# ==== 16. Verification ================================================================================================
+
+# == merge-answers.jq
+
+# Reads the node metadata saved at the last backup, the facts about a database, and the instances' query results. Prints
+# two objects. The first is the facts merged with those results. The second has the nodes' replication metadata and
+# schemas, which are large, and which only compare_node_metadata_and_schemas needs.
+jq_merge_answers() {
+  jq '
+    # Merges the query results of each instance into the facts that verification has gathered about a database.
+    # Verification may make several attempts. For each primary, the sync event, latest commits and WAL segment of the
+    # first attempt are saved as `first`, and later attempts keep testing against those. On a busy database,
+    # subscribers, replicas and the archiver would never catch up with targets that moved at each attempt.
+    def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
+      | (.instances[] | select(.state.is_primary)) |=
+        (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
+
+    input as $baseline | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
+    | (.instances[] |= (.has_schema = (.schema != null) | del(.schema)
+        | if .spock then .spock |= {subscriptions, slots, idle_slots, syncing} else . end)),
+      {baseline: ($baseline // {}), profiles: INDEX($primaries[].spock | values; .node),
+        schemas: [$primaries[] | {node} + (.schema | values)]}' "$@"
+}
+
+# == observation.sh
+
+# Prints how the nodes differ in their replication metadata and their schemas. Only the differences are printed, because
+# the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
+compare_node_metadata_and_schemas() {
+  local database="$1" bulk="$2"
+  local gaps differences id
+  gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  echo "{\"gaps\": ${gaps}}"
+  if [[ -z "${differences}" ]]; then return 0; fi
+  id=$(get_approval_id "${database}" "${differences}") || return
+  jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == find-gaps.jq
+
+# Finds the "gaps" in a database: the replication sets, tables, subscriptions, sequences, views and extensions that are
+# missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last backup (see
+# add_saved_metadata). Prints an array of gaps, in the order in which to fix them. Each has these fields:
+#   node, kind, text   the node that has the gap, the kind of object, and a description
+#   sql                the statement that closes the gap, on that node
+#   is_certain         the statement is known to be right, so no operator has to decide about it
+#   is_of_rebuilt      the gap comes from rebuilding a node
+#   repair             a description of the rows that may be missing because of the gap
+jq_find_gaps() {
+  jq '
+    # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
+    # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
+    # add_saved_metadata.
+    def nodes: .profiles | keys[];
+
+    # Ignores the baseline (the node metadata saved at the last backup) if none of its system identifiers matches a
+    # current node. Such a baseline is assumed to belong to an earlier database with the same id.
+    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
+      else .baseline = {} end;
+
+    # An "original" node has kept its disk, and with it its replication sets and sequences. A rebuilt node has only the
+    # defaults of the Control Plane. A rebuilt node is recognized by a new system identifier or, without a baseline, by
+    # having been copied from another node.
+    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+      | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
+    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
+
+    # Returns the value that one `part` of the metadata of a rebuilt node had at the last backup. Returns nothing if
+    # that part has since changed on a surviving node: the change was then deliberate, and the saved value is out of
+    # date.
+    def recorded($node; part):
+      select(all(originals as $other | (.baseline[$other] | part) as $before
+        | $before == null or $before == (.profiles[$other] | part); .))
+      | .baseline[$node] | part | values;
+
+    # Returns the nodes that were not rebuilt, starting with the one from which $node was copied. If the last backup did
+    # not record some metadata of the rebuilt $node, these nodes show what that metadata should be.
+    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+
+    def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
+
+    def expected_sequence($node; $name):
+      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
+      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+
+    def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
+    def locally: "SET spock.enable_ddl_replication = off; \(.)";
+
+    # Spock puts a partitioned table into either of the two default sets, depending on how the table was created, so
+    # both count as the same set here. Replication depends only on the sets of the partitions. The parent must still
+    # be in some set, or Spock does not copy the partitions to a new node.
+    def membership($table): . as $profile | .tables[$table] | values
+      | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+
+    def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+      | if is_rebuilt($node) then
+          first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+            # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
+            ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+        else
+          [$profiles[originals] | membership($table)] as $all
+          | select($all | any(map(.set) != ($now | map(.set))))
+          | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+          | select((.sets | map(.set)) != ($now | map(.set)))
+        end
+      | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+
+    def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+      | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
+      | . + {$node, kind: "table", sql: ([
+          (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
+          ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
+            + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
+            + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
+      + if .sets == [] then {text: "\($node) replicates \($table), which should be local to that node"}
+        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have the filter in this statement"}
+        else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
+      + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
+
+    def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
+      | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
+      | select(.profiles[$node].tables[$table] == null)
+      | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+      | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
+        repair: "\($node) is missing rows of \($table), because it had no such table"};
+
+    def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
+      | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+        as {key: $set, value: $actions}
+      | select($now[$set] != $actions)
+      | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
+        sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
+
+    # The Control Plane subscribes only to the default sets when it adds a node, in both directions. Any other set is
+    # needed if the subscription had it at the last backup. If the backup does not say, the subscriptions between the
+    # surviving nodes decide.
+    def should_subscribe($node; $provider; $set):
+      if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
+        any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
+      else
+        [.profiles[originals].subscriptions[originals] | values] as $others
+        | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+      end;
+
+    def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+      | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+      | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+      | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
+        text: "\($node) does not subscribe to the set \($set) of \($provider)",
+        sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
+        repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
+
+    # Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
+    # beginning. If no backup has recorded the sequence, the range of the lost node is unknown, so the suggested
+    # statement starts a new range far above all values in use.
+    def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+      | [expected_sequence($node; $name)][0] as $before
+      | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+      | {$node, kind: "sequence"}
+      + if $before then
+          select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
+          | {text: "the sequence \($name) on \($node) has restarted. This statement moves it a million values past its position at the last backup",
+            sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
+              + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+        else
+          select(($now.is_called | not) and ($now.has_rows or $used != []))
+          | select(.profiles[$node].tables[$now.table // ""] != [])
+          | ([nodes] | index([$node]) + 1) as $rank
+          | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
+          | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
+            sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
+              + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+        end;
+
+    def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
+      | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+      | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
+        sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+
+    def extension_gaps: rebuilt_nodes as $node
+      | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+      | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
+        sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+
+    drop_foreign_baseline | . as $all
+    | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+    | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == compare-schemas.jq
+
+# Reads `schemas`, with one {node, schema, local} for each node, and prints a sentence for each difference. Skips the
+# tables that some node does not replicate: that is a difference in replication sets, which find-gaps.jq checks.
+jq_compare_schemas() {
+  jq '
+    def describe($subject): group_by(.value) | select(length > 1)
+      | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
+
+    .schemas | INDEX(.[].local[]; .) as $local
+    | select(.[0].schema as $first | any(.schema != $first))
+    | ([.[].schema | keys[]] | unique[] | select($local[.] | not)) as $object
+    | map({node, value: .schema[$object]})
+    | if map(.value) | unique | length == 1 then empty
+      elif any(.value == null) then map(.value |= if . then "present" else null end) | describe($object)
+      else ([.[].value | keys[]] | unique[]) as $part | map(.value |= .[$part])
+        | describe(if $part == "" then $object else "the \($part) of \($object)" end) end' "$@"
+}
+
+# == approvals.sh
+# The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
+# jobs, and must not approve a similar difference that appears later. So an ID is a hash of what the operator was shown,
+# and it can be applied only once. etcd keeps the used IDs of each database. If a later choice would get a used ID, the
+# hash is hashed again to give a new ID, so that the old command matches no choice.
+
+# Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
+get_used_approval_ids() {
+  local database="$1"
+  retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
+}
+
+# Prints the ID that the operator must pass to --approve to accept what `description` says, or fails. The ID is a hash
+# of that text. Row repairs get their IDs in the same way, but from make_id in offer-choices.sql, because their
+# descriptions never leave Postgres.
+get_approval_id() {
+  local database="$1" description="$2"
+  local used hash
+  used=$(get_used_approval_ids "${database}") && hash=$(sha256sum <<<"${database} ${description}") || return
+  while [[ "${used}" == *"\"${hash:0:8}\""* ]]; do hash=$(sha256sum <<<"${hash}") || return; done
+  echo "${hash:0:8}"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == assess-database.jq
+
+# Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
+# no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
+# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. Its
+# `failovers` are those that call for a comparison of all tables.
+jq_assess_database() {
+  jq '
+    # Lists the recent promotions of a database'\''s nodes that nobody has checked for skipped commits. When Patroni
+    # fails over by itself, a subscriber can skip the first commits of the new primary, and the positions soon
+    # show no trace of that. Each promotion begins a timeline, and Patroni records who led it. An instance that
+    # has led the previous timeline too has only restarted, and has kept its own slots. Patroni does not record
+    # who led the first timeline, but that is the only instance whose data is not a copy. A promotion by an
+    # unknown instance counts as a failover.
+    def list_unchecked_failovers($primaries):
+      [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
+        | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders
+          + {"\(.state.timeline)": .id}) as $leaders
+        | .irregularities.timelines[]? | $leaders["\(.timeline)"] as $leader
+        | select($leader == null or $leader != $leaders["\(.timeline - 1)"])
+        | select(IN(.history; $node.checked_timelines[]?) | not)
+        | {node: $primary.node, key: "\($db.id):\($primary.node)/\(.history)"}];
+    # The rules that decide each database'\''s status in the final table. The arguments of a rule are its name, the
+    # status that it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that
+    # applies is reported.
+    # A rule can add these fields to its finding:
+    #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
+    #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
+    #              every fault in the health of instances and replication, unless the fault is final
+    #   note       rows may be missing even after the remedy, so this text is saved as a repair note for the operator
+    #   action     what the script does about the finding with --apply
+    # Reads the etcd endpoints from a patroni.yaml, and returns the names of the voting members that are not among them.
+    # $voters is the output of list_voting_members.
+    def list_unknown_servers($voters):
+      [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];
+    # Lists each reason why the nodes of a database may have different rows, such as missed or discarded commits.
+    # The input is the result of gather_row_divergence_evidence.
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    def describe_loss:
+      if .node == .origin then "\(.node) may have lost commits of its old primary"
+      else "\(.node) may have missed commits of \(.origin)" end;
+    def reasons:
+      (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique_names[]),
+      (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
+      (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
+      (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
+      (select(.verdict.is_unfinished) | "the last comparison is unfinished");
+
+    def rule($rule; $status; condition; cause; remedy):
+      select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
+    def run_on($node; $sql): "run on \($node): \($sql)";
+    def quoted: "\u0027\(.)\u0027";
+    def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
+    def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
+
+    def obstacle_rules:
+      rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
+      rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
+        "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
+      rule("unreadable"; "unknown"; .obstacle == "unreadable";
+        "could not read it from the API"; "check the Control Plane log"),
+      rule("inspection-failed"; "unknown"; .obstacle == "failed";
+        "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
+      rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
+
+    # Since Control Plane 0.11, a stopped instance makes its database degraded.
+    def database_rules:
+      first(
+        rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
+        rule("database-state"; "broken"; .state != "available" and (.state != "degraded" or all(.instances[]; .state));
+          "the database is \(.state)"; "see GET /v1/databases/\(.id)/tasks")),
+      (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
+        "service \(.id) is \(.state)"; "check its log on \(.host)"));
+
+    def silent_instance_rules($db): first(
+      rule("quarantined"; "broken"; .is_quarantined;
+        "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
+      rule("stopped"; "excused"; IN(.id; $db.stopped[]?); "\(.id) was stopped on purpose"; "start it when you need it"),
+      rule("instance-had-failed"; "excused"; IN(.id; $db.run.failed_before[]);
+        "\(.id) had failed before the recovery"; empty),
+      rule("no-data"; "broken"; IN(.id; $db.without_data[]?); "\(.id) has no data on \(.host)";
+        "mount its disk, or " + if any($db.instances[]; .state.is_primary)
+          then "if that is lost for good, rebuild it with bash recover.sh --data-lost \($db.id)" else "restore a database backup" end),
+      (.id as $id | rule("name-unresolved"; "broken"; IN($id; $db.unresolved[]?);
+        "\($id) is running on \(.host), but its name does not resolve, so no other node can replicate from it";
+        $db.run.restart | sub("INSTANCE"; $id))),
+      rule("paused"; "broken"; $db.nodes[.node].is_paused;
+        "\(.id) does not answer, and a paused Patroni does not start Postgres"; "resume it on \(.host) (see Resuming Patroni in no-primary.md)"),
+      rule("no-answer"; "unknown"; .status | IN("available", "backing_up");
+        "could not query \(.id) from \($db.run.host)"; "plan-recovery/log says why"),
+      rule("instance-down"; "broken"; true;
+        "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
+
+    def instance_rules($db): .id as $id
+      | rule("disconnected"; "broken"; .is_registered | not;
+        "the Patroni of \($id) on \(.host) is not connected to etcd"; $db.run.restart | sub("INSTANCE"; $id));
+
+    def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)] as $members
+      | ($members | map(select(.state.is_primary)) | length) as $count
+      | select(.is_held or $members != [] or ($db | had_failed | not)) | first(
+        rule("held"; "broken"; .is_held;
+          "\($node) is held without a primary"; "run bash recover.sh, which says what it is waiting for"),
+        rule("primary-count"; "broken"; $count > 1 or ($count == 0 and all($members[]; .state));
+          "\($node) has \($count) primaries"; "check patronictl list on its hosts"),
+        rule("silent-primary"; "unknown"; $count == 0 and any($members[]; .state);
+          "no instance of \($node) that answers is a primary"; empty),
+        ((.hosts - [$members[].host]) as $hosts
+          | rule("instance-missing"; if $db | had_failed then "excused" else "broken" end; $hosts != [];
+            "the spec gives \($node) an instance on \($hosts | join(", ")), but there is none"; "update the database")));
+
+    def primary_rules($db):
+      rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
+        + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();")) + {is_final: true},
+      rule("copying"; "broken"; .spock.syncing[0];
+        "\(.node) has not finished copying \(.spock.syncing | join(", "))"; "check its Postgres log"),
+      (select($db.nodes[.node].has_backups) | first(
+        rule("no-archive-command"; "broken"; .state.is_archiving | not;
+          "\(.id) has backups, but its archive_command does not run pgBackRest"; "remove any override of that setting"),
+        rule("not-archiving"; "broken"; .archived == false;
+          "\(.id) cannot archive its WAL"; "check its Postgres log and its repository"),
+        rule("archiving-unknown"; "unknown"; .archived == null; "could not tell whether \(.id) archives its WAL"; empty)));
+
+    def replica_rules($primary):
+      .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
+        rule("replica-diverged"; "broken"; $is_contained == false;
+          "\(.id) has commits that its primary \($primary.id) lacks"; "see Databases in the manual")
+          + {is_final: true, note: "\(.id) had commits that its primary \($primary.id) lacked"},
+        rule("replica-delayed"; "excused"; .state.replay_wait == "RecoveryApplyDelay" and $has_caught_up == false;
+          "\(.id) is delayed by recovery_min_apply_delay"; "it can be verified only without that setting"),
+        rule("replica-paused"; "broken"; .state.replay_wait == "RecoveryPause";
+          "\(.id) has paused its replay"; run_on(.id; "SELECT pg_wal_replay_resume();")),
+        rule("not-streaming"; "broken"; IN(.id; $primary.state.replicas[]) | not;
+          "\(.id) does not stream from \($primary.id)"; "check Patroni on \(.host)"),
+        rule("replica-behind"; "broken"; $has_caught_up == false;
+          "\(.id) lacks the latest commits of \($primary.id)"; "it may be catching up"),
+        rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
+          "could not compare the commits of \(.id) and \($primary.id)"; empty));
+
+    # Replication can be tested only if both the subscriber and the provider have answered all queries about it.
+    def can_test_replication($provider):
+      all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
+
+    def subscription_rules($db; $provider):
+      $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
+      | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
+      | "SELECT spock.sub_enable(\($name | quoted));" as $enable | first(
+        rule("no-spock"; "broken"; all(., $provider; .state.has_spock) | not;
+          "\($it) is missing, because Spock is not installed"; "update the database"),
+        rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
+          "\($it) is missing"; "update the database"),
+        rule("replication-unknown"; "unknown"; can_test_replication($provider) | not; "could not test \($it)"; empty),
+        rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
+          "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
+        rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
+          "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
+          "to discard it and have its rows compared, "
+          + run_on($to; "\(set("spock.exception_behaviour"; "transdiscard")) \($enable)")) + {is_final: true},
+        rule("disabled"; "broken"; $is_enabled == false; "\($it) is disabled"; run_on($to; $enable)),
+        rule("subscriber-ahead"; "broken"; .progress[$from].lsn > $provider.sync_event;
+          "\($to) is ahead of the WAL of \($from), and skips its changes";
+          ((.progress[$from].lsn - $provider.sync_event) / 16777216 + 1 | ceil) as $segments | run_on($from;
+            "SELECT pg_create_restore_point(\("skip" | quoted)), pg_switch_wal() FROM generate_series(1, \($segments));"))
+          + {is_final: true, note: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"},
+        rule("no-slot"; "broken"; IN($slot; $provider.spock.slots[]) | not;
+          "\($it) is down, because \($from) has no slot \($slot)"; run_on($from;
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot | quoted); "
+            + "SELECT pg_create_logical_replication_slot(\($slot | quoted), \("spock_output" | quoted));"))
+          + {is_final: true, note: "\($to) may be missing rows of \($from), because its subscription had no slot"},
+        ($provider.readiness.awaited_slots | rule("standby-slot"; "broken"; $is_behind and .;
+          "\($it) waits for the standby of slot \(.absent), which \(.setting) names on \($from)";
+          "bring that standby back. To go on without it until you reset the setting, "
+          + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
+        rule("dead-connection"; "broken";
+          $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
+          "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which restarts the Spock worker")
+          + {is_final: true, action: "restart \(.id) \($slot) \($db.name)"},
+        rule("behind-without-standby"; "broken"; $is_behind and $provider.state.awaited_standbys;
+          "\($it) is behind while \($from) has no synchronous standby"; "bring a standby back, or see no-primary.md"),
+        rule("behind"; "broken"; $is_behind;
+          "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
+
+    # A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
+    # report whether their subscriptions to it are down.
+    def silent_provider_rules($db; $primaries): .node as $to
+      | .progress // {} | to_entries[] | .key as $from
+      | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
+      | select(all($db.instances[] | select(.node == $from); IN(.id; $db.stopped[]?, $db.run.failed_before[])) | not)
+      | rule("provider-unreachable"; "broken"; .value.is_down;
+        "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
+
+    # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node:
+    # see jq_find_gaps. The script waits and checks again, because a replicated DDL statement may still be on its way.
+    # If rebuilding the node has caused the problem, waiting can help only for a missing table.
+    def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
+      + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
+
+    # These rules check that a database which is healthy now would also survive the next failure without loss.
+    def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
+      | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
+          "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
+        rule("etcd-servers"; "at risk"; $unknown != [];
+          "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)"),
+        rule("no-synchronous-standby"; "at risk"; .state.awaited_standbys;
+          "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md"),
+        rule("unlogged-discards"; "at risk"; .spock and .readiness.hides_discards;
+          "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
+          + {note: "\(.node) may have discarded transactions without logging them"};
+
+    def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
+      "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh");
+
+    # The scripts do not end a pause, because whoever began it may still be working on the instances.
+    def failover_rules: . as $db
+      | (.nodes[] | rule("failover-paused"; "at risk"; .is_paused;
+          "Patroni is paused on \(.name), so it would neither fail over nor restart Postgres";
+          "when the maintenance is over, resume it on \(.hosts[0]) (see Resuming Patroni in no-primary.md)")),
+        (.instances[] | rule("replica-never-promoted"; "at risk"; .state.is_primary == false and .refuses_failover;
+          "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml"));
+
+    def takeover_rules($db; $primary):
+      ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
+        - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
+      | "a failover to \(.id) would skip rows, because it lacks the slot \($slots | join(", "))" as $cause | first(
+        rule("replica-without-feedback"; "at risk"; .readiness.has_feedback | not;
+          $cause; run_on(.id; set("hot_standby_feedback"; "on"))),
+        rule("replica-slot-invalid"; "at risk"; $slots - .readiness.invalid_slots != $slots; $cause; run_on(.id;
+          "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE wal_status = \("lost" | quoted);")),
+        rule("replica-slot-blocked"; "at risk"; $primary.open_transactions[0];
+          $cause; "on \($primary.id), end \($primary.open_transactions[0])") + {settles: true},
+        rule("replica-slot-missing"; "at risk"; true;
+          $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
+
+    # Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
+    # snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
+    # slots.
+    def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
+      .readiness.lacks_snapshots and ($db.nodes | length) > 1;
+      "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
+      "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
+
+    # Reports work that these scripts have begun and not finished. A node also rejects clients if somebody has
+    # resubmitted an old spec that contains the pg_hba rule with which these scripts close a node. The scripts have no
+    # record of that node, so the suggested command has to include --database.
+    def unfinished_rules: . as $db
+      | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
+          "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
+        rule("promotion-unfinished"; "unknown"; .is_promoting;
+          "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
+        rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
+      ((.removed_hosts - .postponed_hosts)[]
+        | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+      (.postponed_hosts[]
+        | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
+
+    def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
+      | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
+        "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
+
+    def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+      rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
+        + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
+
+    # A schema migration may still be replicating, so a difference is checked a second time before it is reported.
+    def schema_rules($primaries):
+      ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
+      | if all($primaries[]; .has_schema) | not then
+          rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
+        elif $new == [] then empty
+        elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_id) \(.schema_differences | join("\n") | @base64)"}
+        else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
+            "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
+          as $text | rule("schemas-differ"; "repair"; true; $text; empty)
+          + {settles: (.earlier_differences == null)} end;
+
+    # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
+    # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
+    # decision, or that it refused to start. Only in the first case has it saved a new result in etcd.
+    def is_compared: .comparison.mode == "apply"
+      and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
+
+    def list_reasons_to_compare($primaries; $notes): .id as $id
+      | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
+        (list_unchecked_failovers($primaries) | unique_by(.node)[]
+          | "Patroni has failed over on \(.node) by itself, which can skip commits"),
+        (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
+
+    # The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.
+    def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
+      [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
+        "could not tell whether its nodes have missed any commits"; empty)],
+      [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
+      [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+        "its rows could not be compared"; "see the error above")],
+      [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
+      [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
+        "a dry run does not save the result of comparing its rows"; "see the comparison above")],
+      [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
+      | select(. != []))[];
+
+    def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
+      and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
+
+    def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
+      | verdict_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
+
+    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+    def is_fault: .status == "broken" or .status == "unknown";
+    def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
+      ["at risk", "AT RISK"], ["to do", "ok"]];
+
+    add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is_primary)] as $primaries
+    | def primary: .node as $node | first($primaries[] | select(.node == $node));
+      [.instances[]? | select(.state.is_primary == false)] as $replicas
+    | [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
+    | [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
+      | [subscription_rules($db; $provider)]] as $subscriptions
+    | [obstacle_rules // (database_rules,
+        (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
+        (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
+        ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
+        (.gaps[] | gap_rules))] as $health
+
+    # The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
+    # only the health rules above.
+    | (.run.purpose == "verdict") as $is_verdict
+    | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
+    | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
+          and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
+        "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
+      $health[], (select($is_verdict) | unfinished_rules)] as $basics
+    | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
+      failover_rules, etcd_member_rules,
+      ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
+      ($replicas[] | snapshot_rules($db)),
+      (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+    # Collect the new repair notes, which are saved warnings that rows may be missing. A note is not added twice, with
+    # one exception: a health fault adds its note again if the rows have been compared since. Rows are not compared
+    # while such a fault lasts, so the fault must have recurred. Notes that other hosts have left in etcd are always
+    # added.
+    | [.notes[]?] as $listed
+    | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
+    | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
+      ([($basics[] | unless_in(if is_fault then $uncompared else $listed end)), ($readiness[] | unless_in($listed)),
+        .remote_notes[]?] | unique) as $new_notes
+    | ($listed + $new_notes | unique) as $notes
+
+    # Schemas and rows are compared only if all nodes answer and have no basic fault, such as broken replication.
+    | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
+    | [select($is_comparable) | schema_rules($primaries)] as $schemas
+    | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
+    | ($basics + $readiness + [note_rules($notes)] + $schemas + $rows) as $all
+    | . + {
+      findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text}],
+      status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
+      counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+        ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
+        ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
+      actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
+      failovers: [select($is_comparable) | list_unchecked_failovers($primaries)[].key],
+      is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
+      has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
+    }' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == drift.sh
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
+# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
+# find and report those databases. They delete nothing.
+
+# Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
+may_have_missed_changes() {
+  has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
+}
+
+describe_time_of_missed_changes() {
+  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
+}
+
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+    fi
+  done
+}
+
+describe_unknown_database() {
+  local database="$1"
+  local when stop_advice
+  when=$(describe_time_of_missed_changes) || return
+  stop_advice=$(describe_how_to_stop_instances "${database}")
+  echo "created ${when}, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == restore-plan.sh
+# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+
+# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+read_stored_plan() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
+# plan, and recorded that in the file `current`.
+is_restored_data_current() {
+  local rule
+  rule=$(read_stored_plan .promotion.rule) || abort
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == verification.sh
+
+# Succeeds if the verification report of any database asks for the given kind of action, such as `restart`.
+has_requested_action() {
+  local action="$1" reports="$2"
+  # shellcheck disable=SC2016  # a jq variable
+  is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
+}
+
+# Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
+# Then assesses that database again with the result, and updates REPORTS.
+compare_rows_where_needed() {
+  local mode="$1"
+  local doubtful database status failovers outcome report others
+  local -a arguments=()
+  if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
+  doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${doubtful}; do
+    status=0
+    failovers=$(jq -r --arg id "${database}" 'select(.id == $id).failovers[]' <<<"${REPORTS}")
+    if [[ -n "${failovers}" ]]; then request_comparison_after_failover "${database}"; fi
+    # When: a node may have missed something
+    run_repair_script "${database}" "${arguments[@]}" || status=$?
+    if ((status == 64)); then exit "${status}"; fi
+    outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
+      '{verdict: {run, notes, findings, remarks, is_unfinished,
+        choices: [.plan_id, .questions[]?.choices[]?.id | values]}, comparison: {$mode, $status}}')
+    report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
+      <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
+    others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
+    REPORTS="${others:+${others}$'\n'}${report}"
+  done
+}
+
+# Nothing shows which tables a failover has affected, so the repair script has to compare them all.
+request_comparison_after_failover() {
+  local database="$1"
+  info "Patroni has failed over by itself in database ${database}, which can skip commits, so this script asks for a comparison of all tables"
+  OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == verdicts.sh
+# The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
+# that result without reading any rows.
+
+# Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
+get_comparison_result() {
+  local database="$1"
+  retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == acceptance.sh
+
+# Marks the accepted findings in REPORTS, and gives each database with other findings the ID that would accept them.
+# `mode` is `apply` if the reports' repair notes have been saved, and otherwise `preview`.
+mark_accepted_findings() {
+  local mode="$1"
+  local databases database report others id ids=''
+  # On another host, the operator could not use the ID, because recover.sh cannot query that host's databases.
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
+  databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
+  for database in ${databases}; do
+    report=$(identify_findings "${database}" "${mode}")
+    id=$(get_acceptance_id "${database}" "${report}")
+    ids+=" ${id}"
+    report=$(jq_mark_accepted -c --arg id "${id}" --arg given "${OPTIONS[--accept]:-}" <<<"${report}")
+    others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
+    REPORTS="${others:+${others}$'\n'}${report}"
+  done
+  warn_of_unknown_acceptance_ids "${ids}"
+}
+
+identify_findings() {
+  local database="$1" mode="$2"
+  local notes=''
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then
+    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
+  fi
+  jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
+}
+
+# Prints the ID that accepts the findings of a report which have not been accepted yet, or nothing if there are none.
+get_acceptance_id() {
+  local database="$1" report="$2"
+  local unaccepted
+  unaccepted=$(jq -r '([.findings[].identity | values] - [.accepted_findings[]?] | unique)[]' <<<"${report}") || return
+  if [[ -z "${unaccepted}" ]]; then return 0; fi
+  get_approval_id "${database}" "${RECOVERY_ID} ${unaccepted}" || die_etcd_unreadable
+}
+
+warn_of_unknown_acceptance_ids() {
+  local ids="$1" given="${OPTIONS[--accept]:-}"
+  local id
+  for id in ${given//,/ }; do
+    if is_listed "${id}" "${ids}"; then continue; fi
+    warn "--accept ${id} accepts nothing, because that ID has been used, or the findings have changed since it was shown"
+  done
+}
+
+# == identify-findings.jq
+
+# Selects the report of $database, and gives an `identity` to each finding that the operator can accept. Two findings
+# can have the same text, so the identity also has what tells them apart: the times of the repair $notes, or the IDs of
+# the choices for the rows that differ. A preview has not saved its new notes, so they are not among the $notes yet.
+jq_identify_findings() {
+  jq '
+    select(.id == $database) | .verdict.choices as $choices
+    | [select($mode == "preview").actions[] | select(startswith("note "))] as $unsaved
+    | (.findings[] | select(.status | IN("repair", "at risk"))) |= (.identity =
+        if .rule == "repair-note" then [$notes, $unsaved[]] | join("\n")
+        elif .rule == "rows-differ" then [.text, $choices[]?] | join(" ")
+        else .text end)' "$@"
+}
+
+# == mark-accepted.jq
+
+# Reads a report from jq_identify_findings, and marks its accepted findings. If $id is among the $given IDs, it
+# accepts the other findings and becomes the report's `used_acceptance_id`. Otherwise it is offered as `acceptance_id`.
+# Asks for the action `accept` if the list of accepted findings has changed.
+# A finding that is gone loses its acceptance. But a database with a fault has not been examined completely, so its
+# findings may only be hidden.
+jq_mark_accepted() {
+  jq '
+    [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
+    | ($id != "" and IN($id; ($given / ",")[])) as $is_given
+    | (.obstacle != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete
+    | ([($before[] | select($is_incomplete or IN($current[]))), (select($is_given) | $current[])] | unique) as $accepted
+    | .accepted_findings = $accepted
+    | .findings[] |= (.is_accepted = IN(.identity; $accepted[]))
+    | .acceptance_id = (if $id == "" or $is_given then null else $id end)
+    | .used_acceptance_id = (if $is_given then $id else null end)
+    | .actions += [select($accepted != $before) | "accept"]' "$@"
+}
+
+# == report.sh
+# Prints the final table of the databases, and fails if one is broken.
+
+report_databases() {
+  local reports="$1"
+  local table line events summary
+  if [[ -z "${reports}" ]]; then
+    advise 'The cluster has no databases'
+    add_to_summary 'Databases: none'
+    return 0
+  fi
+  table=$(jq_format_database_table -sr <<<"${reports}")
+  while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  if ! is_dry_run; then
+    events=$(jq_list_database_events -c <<<"${reports}")
+    record_events "${events}"
+  fi
+  summary=$(jq_summarize_databases -sr <<<"${reports}")
+  add_to_summary "${summary}"
+}
+
+# Requires that every database has been verified as healthy.
+require_healthy_databases() {
+  local reports="$1"
+  local lists broken unverified unfinished
+  lists=$(jq -sr 'def having(finding): map(select(any(.findings[]; finding)).id) | sort | join(",");
+    [having(.status == "broken"), having(.status == "unknown"), having(.is_accepted | not)] | join(";")' \
+    <<<"${reports}")
+  IFS=';' read -r broken unverified unfinished <<<"${lists}"
+  if [[ -n "${broken}${unverified}" ]]; then log "The facts behind the table of databases: ${reports//$'\n'/ }"; fi
+  if [[ -n "${broken}" ]]; then
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
+      'follow the table above, then run this script again'
+  elif [[ -n "${unverified}" ]]; then
+    advise_verifying_on_other_hosts "${reports}"
+    die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
+      "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
+  elif [[ -n "${unfinished}" ]]; then
+    advise "WARNING: the table above lists work that is left for ${unfinished//,/, }"
+  fi
+}
+
+# == format-database-table.jq
+
+# Formats an array of database reports as a table, with one line for each finding. Remarks below the table name the
+# databases whose rows were not compared, because `ok` alone would not reveal that, and say how to accept findings.
+jq_format_database_table() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    sort_by(.id | natural_key) | (.[].findings[] | select(.is_accepted).text) |= "accepted: \(.)"
+    | map(select(.has_uncompared_rows)) as $uncompared
+    | map(select(.acceptance_id and all(.findings[].status; IN("broken", "unknown") | not))) as $acceptable
+    | [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | [.id, .status, .counts[], .findings[0].text // "nothing"],
+        (.findings[1:][] | ["", "", "", "", "", .text]))]
+    | (transpose | map(map(length) | max + 2)) as $widths
+    | (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
+      ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
+      ($uncompared | map(select(.status == "ok").id) | select(. != [])
+        | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
+      ($acceptable[] | "Only if \(.id) is to stay as the table describes it, accept that with: bash recover.sh --accept \(.acceptance_id)")' "$@"
+}
+
+# == list-database-events.jq
+
+# Turns the report of a database into its event for the log.
+jq_list_database_events() {
+  jq '
+    {event: "database", database: .id, status,
+      work: [.findings[] | (if .is_accepted then "accepted: " else "" end) + .text]}' "$@"
+}
+
+# == summarize-databases.jq
+
+# Reads the verification reports of all databases as an array, and prints their statuses for recover.sh's final summary.
+jq_summarize_databases() {
+  jq '
+    # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
+    # does the same.
+    def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
+    def unique_names: unique_by(natural_key);
+
+    def names: map(.id) | unique_names | join(", ");
+
+    "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
+      + if any(.[].findings[]; .is_accepted | not) then ". The table above says what is left" else "" end,
+    "Statuses: \(map({(.id): .status}) | add | tojson)"' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == relocation.sh
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
+
+report_changed_host_addresses() {
+  local moves corrected task='correct these addresses in your inventory, compile it'
+  if ! has_any_address_changed; then return 0; fi
+  moves=$(list_address_changes | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_inventory_with_new_addresses)
+  if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
+  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
+finished, ${task}, and set up every server with the new bundle"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == stack-reader.sh
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
+# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
+# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
+# expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+# Prints the image of a service, by default this host's.
+get_stack_image() {
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == swarm/remote.sh
+
+# There is nothing to report on Swarm, where every database can be queried from this host.
+advise_verifying_on_other_hosts() { :; }
+
+# ==== 12. Promotion ===================================================================================================
+
+# == consequences.sh
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
+
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+
+# == corrected-inventory.sh
+
+save_inventory_with_new_addresses() {
+  local corrected
+  corrected=$(get_inventory_with_new_addresses)
+  run write_file plan-recovery/inventory.json <<<"${corrected}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == stack.sh
+
+write_corrected_stack() {
+  # Change: write ${STACK_FILE}.corrected
+  run write_file "${STACK_PATH}.corrected" <<<"${CORRECTED_STACK}"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+
+die_database_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# == postgres.sh
+
+# Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
+# through `run`.
+query_instance() { query_with_reconnect 30 "$@"; }
+
+# == swarm/client-containers.sh
+
+# Runs a command in a temporary service on an instance's host, and prints the output. The service has the instance's
+# image, networks and certificates, but not its data.
+run_in_temporary_service() (
+  local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local option_lines lock status=0
+  local -a options
+  option_lines=$(inspect_postgres_service "pgedge.instance.id=${instance}" | jq_list_query_options -r) || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" || return # all queries of a database use the same service name, so they must take turns
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left the service behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
+  docker_retry service rm "${service}" >/dev/null || return
+  return "${status}"
+)
+
+# == swarm/database-services.sh
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
+
+# Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
+# causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
+# later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if [[ -z "${databases}" ]]; then return 0; fi
+  node_ids=$(docker_retry node ls --quiet)
+  # Map each host to its Swarm node id. Skip hosts that have not returned, whose ids still belong to the old Swarm.
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  for database in ${databases}; do
+    recreate_database_swarm_objects "${database}" "${nodes}"
+  done
+  update_service_node_constraints "${nodes}"
+}
+
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
+update_service_node_constraints() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  if [[ -z "${changes}" ]]; then return 0; fi
+  while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+    run docker_retry service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+recreate_database_swarm_objects() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker_retry network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
+  if [[ -z "${requests}" ]]; then return 0; fi
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  log_change "POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the Docker arguments for a temporary service on the same Swarm node, with the
+# instance's networks, certificates and image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# ==== 11. Rows ========================================================================================================
+
+# == approvals.sh
+
+# Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.
+mark_approval_ids_used() {
+  local database="$1" ids="$2"
+  local used updated
+  if [[ "${ids}" == '[]' ]]; then return 0; fi
+  used=$(get_used_approval_ids "${database}") || die_etcd_unreadable
+  updated=$(jq -nc 'input + input | unique' <<<"${used} ${ids}")
+  if [[ "${updated}" == "${used}" ]]; then return 0; fi
+  # Rarely: an approved choice has been applied
+  # Change: etcdctl put plan-recovery/approvals/${database}
+  run etcdctl_timed put "plan-recovery/approvals/${database}" <<<"${updated}"
+}
+
+# == losses.sh
+
+# Records that the promotion which began a timeline has been checked for skipped commits. `timeline` is the node's
+# scope, a slash, and the checksum of the timeline's history file. Verification compares all tables after any other
+# failover: see failovers.jq.
+record_checked_timeline() {
+  local timeline="$1"
+  # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>
+  run etcdctl_timed put "plan-recovery/timelines/${timeline}" <<<checked
+}
+
+# ==== 16. Verification ================================================================================================
+
+# == acceptance.sh
+
+save_acceptance() {
+  local report="$1"
+  local fields database ids record findings finding
+  fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
+    '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: .accepted_findings})"' <<<"${report}")
+  read -r database ids record <<<"${fields}"
+  mark_approval_ids_used "${database}" "${ids}"
+  # Change: etcdctl put plan-recovery/accepted/<database>
+  run etcdctl_timed put "plan-recovery/accepted/${database}" <<<"${record}"
+  if [[ "${ids}" == '[]' ]]; then return 0; fi
+  findings=$(jq -r '.findings[] | select(.is_accepted).text' <<<"${report}")
+  while IFS= read -r finding; do log "The operator has accepted in database ${database}: ${finding}"; done <<<"${findings}"
+}
+
+# == verification.sh
+
+# Records that the schemas differ on purpose. `approval` is the --approve ID, followed by the differences in base64.
+accept_schema_differences() {
+  local database="$1" approval="$2"
+  local id differences
+  read -r id differences <<<"${approval}"
+  # Change: etcdctl put plan-recovery/schemas/<database>
+  base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+  mark_approval_ids_used "${database}" "[\"${id}\"]"
+}
+
+# Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at
+# another address. Nothing then resets the subscriber's old connection, and TCP takes a quarter of an hour to time out.
+restart_spock_apply_worker() {
+  local database="$1" worker="$2"
+  local instance slot name sql
+  read -r instance slot name <<<"${worker}"
+  info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
+  sql=$(sql_restart_worker slot="${slot}")
+  # Change: psql SELECT pg_terminate_backend(...) (a Spock worker whose connection is dead; Spock starts a new one)
+  run query_instance "${database}" "${instance}" "${name}" "${sql}"
+}
+
+# == restart-worker.sql
+
+# Terminates the apply worker of a subscription, but only if the worker is waiting for data. Spock starts a new one.
+# Writes: pg_terminate_backend
+sql_restart_worker() {
+  substitute_sql_parameters "$@" <<'SQL'
+    SELECT count(pg_terminate_backend(pid, 5000)) AS restarted_workers FROM pg_stat_activity, spock.subscription
+    WHERE sub_slot_name = :'slot' AND backend_type = format('spock apply %s:%s', datid, sub_id)
+      AND wait_event_type = 'Extension'
+SQL
+}
+
+# #### Helpers #########################################################################################################
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle with this script's common options, and exits if it fails.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
+}
+
+# Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
+add_exit_hook() {
+  local hook="$1"
+  : >"${SHARED_SCRATCH}/exit-hook.${hook}"
+}
+
+# == consequences.sh
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
+
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
+# `effect` must have every value that `description` names.
+announce_planned_effect() {
+  local subject="$1" effect="$2" description="$3"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${effect} ${description}"
+  elif ! has_operator_confirmed_script; then
+    return 0
+  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
+  else
+    exit_to_confirm_again "${subject} ${description}"
+  fi
+}
+
+# Makes recover.sh repeat the dry run and its prompt.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
+# == data-directory.sh
+
+get_nearest_existing_directory() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
+
+# == events.sh
+# Records what a script does as events, from which `plan record` builds the post-mortem.
+#
+# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
+# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+
+# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
+# start than the flush takes.
+record_event() {
+  local kind="$1" fields=("${@:2}")
+  local field value event="{\"event\":\"${kind}\""
+  for field in "${fields[@]}"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  record_events "${event}}"
+}
+
+# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
+# that is refused, records nothing.
+record_events() {
+  local events="$1"
+  local event
+  if [[ -n "${EVENT_QUEUE:-}" ]]; then
+    printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
+    return 0
+  fi
+  # The colon after the script's name tells an event from a message that happens to look like one.
+  while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
+  flush_to_disk "${LOG_FILE}" || true
+  # An error may quote the rows of a database, and more people can read syslog than this log.
+  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+} 2>/dev/null
+
+# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
+# a variable would miss the changes of subshells.
+log_change() {
+  local command="$1"
+  debug "run: ${command}"
+  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+}
+
+# == failures.sh
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a code etcd_failure=()
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
+    mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
+  fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+  fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
+has_match() {
+  grep -q "$@" && return 0
+  has_exit_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
+has_exit_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
+}
+
+is_out_of_resources_error() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
+}
+
+is_permission_or_io_error() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_out_of_resources_error "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
+report_unexpected_outcome() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+is_successful() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  ((status == 0))
+}
+
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  printf '%s\n' "${output}"
+}
+
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+take_lock() {
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+# Prints the Unix time at which a file was last modified.
+get_modification_time() { describe_file %Ts "$1"; }
+
+# Flushes the contents of files, or the entries of directories, so that they survive a power cut.
+flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  mkfifo -- "${SCRATCH}/heartbeat"
+  (
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    echo "$!" >"${SCRATCH}/heartbeat.pid"
+  )
+  HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
+  export PLAN_HEARTBEAT_FD
+}
+
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
+stop_heartbeat() {
+  local deadline=$((SECONDS + 3))
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+}
+
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
+# is asking, so that the script gives up its lock.
+print_still_working_notices() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Succeeds if two lists have the same items, in any order.
+has_same_items() {
+  local first="$1" second="$2"
+  local item
+  local -a items
+  read -ra items <<<"${first//,/ } ${second//,/ }"
+  for item in "${items[@]}"; do
+    if ! is_listed "${item}" "${first}" || ! is_listed "${item}" "${second}"; then return 1; fi
+  done
+}
+
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
+  local list="$1" ask=("${@:2}")
+  local item others answer status=0
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  query_each_in_parallel "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
+  }
+}
+
+# == network.sh
+
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
+get_ip_addresses() {
+  local address="$1"
+  local entries not_found=2 timed_out=124
+  if ! is_host_name "${address}"; then
+    printf '%s\n' "${address}"
+  elif entries=$(call_resolver getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
+  else
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_ip_version() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_interface_with_address() {
+  local address="$1"
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_route "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
+}
+
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
+probe_port() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  local ip_addresses ip_address state best='silent'
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
+
+# Succeeds if a machine accepts or refuses a connection. Even a refusal shows that the machine is up.
+is_machine_answering() {
+  local endpoint="$1"
+  local port
+  port=$(probe_port "${endpoint}" 1.3) || abort
+  [[ "${port}" != 'silent' ]]
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
+
+print_endpoint_if_listening() {
+  local seconds="$1" endpoint="$2"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
+}
+
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
+http_request() {
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
+}
+
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
+# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
+# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+is_http_or_network_error() {
+  local status="$?"
+  case "${status}" in
+    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
+    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
+    35 | 51 | 60) ;;                       # a failed TLS handshake
+    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
+    *) return "${status}" ;;
+  esac
+}
+
+# == options.sh
+
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
+  case "${placeholder}" in
+    *FILE | DIRECTORY) # made absolute, because the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD%/}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
+# == output.sh
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  if has_session_dropped; then return 0; fi
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
+inform_once() {
+  local text="$1"
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
+warn() {
+  local text="$1"
+  inform_once "WARNING: ${text}"
+}
+
+# Warns about a task that the operator has to do later. If recover.sh runs this script, the warning appears in the
+# summary that recover.sh prints at the end.
+remind() {
+  local text="$1"
+  if is_run_by_recover_sh; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Tells recover.sh to prompt the operator for an option after this script has exited.
+request_prompt_for_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
+
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
+advise() {
+  local text="$1"
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
+}
+
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+report_error() {
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
+  info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
+}
+
+# == processes.sh
+# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
+stop_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# == prompts.sh
+
+# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
+# like an operator who is thinking, so only the operator can end that script.
+require_no_open_question() {
+  local file question
+  for file in /dev/shm/plan.*/question; do
+    if [[ ! -s "${file}" ]]; then continue; fi
+    exec {question}<"${file}"
+    if ! take_lock 0 "${question}"; then
+      die 75 'another recovery script on this machine is waiting for an answer' \
+        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+    fi
+    exec {question}<&-
+  done
+}
+
+# == sql.sh
+
+# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+substitute_sql_parameters() {
+  local sql variable value quote="'"
+  IFS= read -rd '' sql || true
+  for variable in "$@"; do
+    value="${variable#*=}"
+    value="${value//"${quote}"/"${quote}${quote}"}"
+    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
+  done
+  printf '%s' "${sql}"
+}
+
+# == sudo.sh
+
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_command_pattern)" || return
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_command_pattern() {
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
+}
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+find_terminal_relay() {
+  local pid="$$" own_terminal='' parent terminal
+  if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
+  while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
+    if ((terminal != ${own_terminal:=${terminal}})); then
+      export PLAN_TERMINAL_RELAY="${pid}"
+      return 0
+    fi
+    pid="${parent}"
+  done
+}
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
+
+# == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
+  return "${status}"
+}
+
+# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+}
+
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+poll_until() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
+  local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
+      next_report=$((elapsed + 12))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
+wait_for() {
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
+}
+
+# Succeeds until the uptime has reached a deadline.
+is_before_deadline() {
+  local deadline="$1"
+  local now
+  now=$(get_uptime) || abort
+  ((now < deadline))
+}
+
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable name error status
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
+}
+
+# Requires that the programs that the script calls are installed.
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
+    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ---- runtime: the same in every script that can make a change
+
+main() {
+  begin_run "$@"
+  if [[ -n "${OPTIONS[--changes]:-}" ]]; then
+    show_planned_changes ''
+    exit 0
+  fi
+  preflight
+  assess_planned_effects
+  if is_dry_run; then
+    show_steps
+    exit 3
+  fi
+  if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
+  move_log_to_disk "$*"
+  record_new_addresses
+  apply
+  if is_step_of_another_script; then return 0; fi
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  advise "Done. Next: ${NEXT}"
+}
+
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+step() {
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
+  shift
+  print_review_section_title # the last step may have started another script
+  record_event step title="${title}"
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
+  if is_dry_run; then
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+  else
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
+    "$@"
+  fi
+}
+
+# The dry run of a step of another script only adds its own steps to that script's list.
+show_steps() {
+  if is_step_of_another_script; then
+    apply
+    return
+  fi
+  print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
+  apply
+  if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+}
+
+print_title() {
+  local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  print_review_section_title
+  if ! is_dry_run; then
+    info "${title}"
+  elif ! is_step_of_another_script; then
+    info "${title}: dry run"
+  fi
+}
+
+# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
+  local last
+  if ! is_run_by_recover_sh; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || has_operator_confirmed_script; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
+move_log_to_disk() {
+  local given_options="$1"
+  local queue="${EVENT_QUEUE}" login=''
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    lock_and_enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  EVENT_QUEUE=''
+  { read -r login </proc/self/loginuid || true; } 2>/dev/null
+  record_event start recovery="${RUN_DIR##*/}" arguments="${given_options}" user="${SUDO_USER:-root}" login="${login}"
+  cat -- "${SHARED_SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+  if [[ -s "${queue}" ]]; then record_events "$(<"${queue}")"; fi
+  flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
+}
+
+end_run() {
+  local status="$1"
+  local changes errors
+  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
+  record_event end status="${status}" changes="${#changes}"
+}
+
+# Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.
+begin_run() {
+  parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
+  # shellcheck disable=SC2034  # the check records no events
+  LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  : >"${ERROR_FILE}"
+  : >"${CHANGE_TALLY}"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  find_terminal_relay
+  start_heartbeat
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  require_no_busybox
+  if declare -F select_hosts >/dev/null; then select_hosts; fi
+  LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
+  print_title
+  require_commands flock
+  lock_and_enter_data_dir
+  use_bundled_tools
+  load_new_addresses .
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # the ERR trap prints this if the command fails
+  printf -v running_command '%q ' "$@"
+  log_change "${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+# Reports a command that failed unexpectedly.
+report_failed_command() {
+  local status="$1" line="$2" failed_command="$3"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  fi
+  report_failed_read "${status}" "${line}"
+}
+
+report_interrupt() {
+  local status="$1"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+clean_up() {
+  local status="$1"
+  local hook
+  trap - ERR
+  trap '' TERM # a second signal would interrupt the cleanup
+  set +e
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
+  stop_jobs
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
+  stop_heartbeat
+  end_run "${status}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+lock_and_enter_data_dir() {
+  local directory
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
+  if ! take_lock 10 "${LOCK_FD}"; then
+    require_no_open_question
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    directory="${SHARED_SCRATCH}/empty"
+  fi
+  cd -P -- "${directory}"
+}
+
+set -Eeuo pipefail
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
+umask 077
+exec 3>&1
+SELF=$(readlink -f -- "$0")
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
+TARGET=''             # the host that the script acts on, unless that is its own
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
+main "$@"

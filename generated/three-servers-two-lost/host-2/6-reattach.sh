@@ -1,0 +1,4801 @@
+#!/usr/bin/env bash
+# host-2/6-reattach.sh: bring host-2 back with its host entry, credentials and databases
+#
+# Cluster acme. Run as root on host-2 (192.168.104.2).
+# Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
+#
+# Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
+# If a database node or instance is waiting for this host, its last step starts databases/promote.sh.
+# Cannot be undone: promoting a database replica that was waiting for this host, or replacing its Swarm node.
+#
+# Options:
+#   --apply   make the changes
+#   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
+#   --recovery-host HOST   the server on which quorum was restored, unless the inventory names it
+#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
+#   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
+#   --verbose   also print every command; plan-recovery/log always has them
+#
+# Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
+# tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
+#
+# Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
+# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
+# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   leave_old_cluster:
+#       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
+#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
+#       write generated.config.json  (so that it joins through $RECOVERY_ETCD; the original is kept)  @point_config_at_recovery_host:10
+#       chown ... certificates  (an empty directory, for the Control Plane to fill)  [if the host has no certificates]  @make_credentials_synchronous:10
+#       write ./generated.config.json  (a placeholder, for the Control Plane to fill)  [if the host has no generated.config.json]  @make_credentials_synchronous:15
+#       chown ... generated.config.json  [if the host has no generated.config.json]  @make_credentials_synchronous:17
+#       chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)  @make_credentials_synchronous:20
+#   tag_own_image:
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
+#   report_unknown_databases:  [if a network partition has not been ruled out]
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:15
+#   ONLY ON RARER PATHS
+#   join_swarm:  [rarely, if this machine is not in the Swarm of $RECOVERY_HOST]
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
+#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @demote_own_swarm_manager:11
+#     ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]  @leave_swarm:2
+#       POST http://docker/swarm/join  (on Docker's socket)  @join_swarm:16
+#   pin_service_to_new_node:  [rarely, if this machine is a new Swarm node]
+#       docker service update ... --constraint-add node.id==<node> control-plane_host-2  @pin_service:14
+#     ! docker node demote <old node>  @pin_service:17
+#     ! docker node rm --force <old node>  @pin_service:19
+#   leave_old_cluster:
+#       etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  [if etcd has been restored]  @save_recovery_status_to_etcd:3
+#       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
+#   apply_new_address:  [rarely, if this host has moved]
+#       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:11
+#   update_all_patroni_addresses:  [rarely, if this host or the recovery host has moved]
+#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:8
+#       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
+#   start_member:
+#       docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:9
+#   restore_database_services:  [rarely, if this machine is a new Swarm node]
+#       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @update_service_node_constraints:11
+#   move_dropped_instances_aside:  [rarely, if this host is back after its instances were dropped]
+#       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:13
+#       etcdctl put plan-recovery/cleared/host-2  @record_host_cleared_of_old_data:3
+#   report_database_drift:  [rarely, if a backup is restored]
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:15
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_SCRATCH="${PLAN_SCRATCH:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" PLAN_TERMINAL_RELAY="${PLAN_TERMINAL_RELAY:-}" \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+# ---- values
+readonly SCRIPT='host-2/6-reattach.sh'
+readonly JOB='reattach'
+readonly PART='Rejoining hosts'
+readonly NEXT='continue with bash recover.sh'
+readonly HOST='host-2'
+declare ADDRESS='192.168.104.2'
+readonly MACHINE_ID=''
+readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-2'
+declare API_URL='http://192.168.104.2:3000'
+declare CLIENT_URL='https://192.168.104.2:2379'
+declare PEER_URL='https://192.168.104.2:2380'
+readonly CLUSTER='acme'
+readonly RUN_DIGEST='06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
+readonly -a RECOVERY_HOSTS=('host-1')
+readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
+readonly DOCKER_SOCKET='/var/run/docker.sock'
+readonly OWNER='reference'
+readonly DEADLINE_STOP='60'
+readonly DEADLINE_SWARM='120'
+readonly DEADLINE_ETCD='60'
+readonly DEADLINE_API='180'
+readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
+readonly -a API_TLS=()
+readonly -a BUNDLED_TOOLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
+readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
+declare -A ADDRESSES_OF=(
+  ['host-1']='192.168.104.1'
+  ['host-2']='192.168.104.2'
+  ['host-3']='192.168.104.3'
+)
+declare -A API_URL_OF=(
+  ['host-1']='http://192.168.104.1:3000'
+  ['host-2']='http://192.168.104.2:3000'
+  ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
+)
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A DATA_DIR_OF=(
+  ['host-1']='/data/pgedge/control-plane'
+  ['host-2']='/data/pgedge/control-plane'
+  ['host-3']='/data/pgedge/control-plane'
+)
+readonly -A OPTION_SYNTAX=(
+  ['--apply']=''
+  ['--swarm-token-file']='FILE'
+  ['--recovery-host']='HOST'
+  ['--address']='ADDRESS'
+  ['--moved']='HOST=ADDRESS,...'
+  ['--incident']='N'
+  ['--wait-factor']='FACTOR'
+  ['--verbose']=''
+)
+readonly -a CHANGES=(
+  'leave_old_cluster|||  docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]'
+  'leave_old_cluster|||  mv etcd %{RUN_DIR}/...  (into before/, overwriting nothing)'
+  'leave_old_cluster|||  write generated.config.json  (so that it joins through %{RECOVERY_ETCD}; the original is kept)'
+  'leave_old_cluster|||  chown ... certificates  (an empty directory, for the Control Plane to fill)  [if the host has no certificates]'
+  'leave_old_cluster|||  write ./generated.config.json  (a placeholder, for the Control Plane to fill)  [if the host has no generated.config.json]'
+  'leave_old_cluster|||  chown ... generated.config.json  [if the host has no generated.config.json]'
+  'leave_old_cluster|||  chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)'
+  'tag_own_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
+  'report_unknown_databases||  [if a network partition has not been ruled out]|  etcdctl put plan-recovery/repairs/<instance> ...'
+  'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
+  'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]'
+  'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|! docker swarm leave --force  (stops all of that Swarm'\''s containers here)  [rarely, if this machine is in another Swarm, or has moved]'
+  'join_swarm||  [rarely, if this machine is not in the Swarm of %{RECOVERY_HOST}]|  POST http://docker/swarm/join  (on Docker'\''s socket)'
+  'pin_service_to_new_node||  [rarely, if this machine is a new Swarm node]|  docker service update ... --constraint-add node.id==<node> control-plane_host-2'
+  'pin_service_to_new_node||  [rarely, if this machine is a new Swarm node]|! docker node demote <old node>'
+  'pin_service_to_new_node||  [rarely, if this machine is a new Swarm node]|! docker node rm --force <old node>'
+  'leave_old_cluster|||  etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  [if etcd has been restored]'
+  'leave_old_cluster|||  etcdctl member remove <learner>  [rarely, if a failed join has left a learner]'
+  'apply_new_address||  [rarely, if this host has moved]|  docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2'
+  'update_all_patroni_addresses||  [rarely, if this host or the recovery host has moved]|  write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)'
+  'update_all_patroni_addresses||  [rarely, if this host or the recovery host has moved]|  docker stop <container>  (of that instance, if it is running)'
+  'start_member|||  docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]'
+  'restore_database_services||  [rarely, if this machine is a new Swarm node]|  POST http://localhost/{networks,services}/create  (on Docker'\''s socket, for each one that a database lacks)'
+  'restore_database_services||  [rarely, if this machine is a new Swarm node]|  docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>'
+  'move_dropped_instances_aside||  [rarely, if this host is back after its instances were dropped]|  mv <an old instance'\''s directory> <next to it>/.before-%{RECOVERY_ID}/...'
+  'move_dropped_instances_aside||  [rarely, if this host is back after its instances were dropped]|  etcdctl put plan-recovery/cleared/host-2'
+  'report_database_drift||  [rarely, if a backup is restored]|  etcdctl put plan-recovery/repairs/<instance> ...'
+)
+declare IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
+
+# ---- main: the preflight checks, then the steps.
+
+select_hosts() { select_other_recovery_host; }
+
+preflight() {
+  require_expected_host_and_tools
+  require_working_disk_and_clock
+  require_quick_name_lookup "${ADDRESS}"
+  require_commands 'etcdctl'
+  require_api_certificates
+  require_credentials "${DATA_DIR}" "${REJOIN_ADVICE}"
+  require_restored_cluster
+  require_no_partial_rollback
+  load_host_entries
+  require_free_address
+  wait_for "${DEADLINE_ETCD}" 'the member list' "run triage.sh on ${RECOVERY_HOST}" \
+    'voter|learner|absent' probe_etcd_member_role "${HOST}"
+  MEMBERSHIP="${LAST_STATE}"
+  if [[ "${MEMBERSHIP}" == 'voter' ]]; then
+    exit_if_already_rejoined
+    require_data_of_this_recovery
+  else
+    require_reattachable_host
+    require_no_other_learner
+    report_old_cluster
+  fi
+  BACKUP_RECOVERY_ID=$(etcdctl_timed get --print-value-only plan-recovery/from-backup)
+  STALE_RECOVERY_ID=$(etcdctl_timed get --print-value-only plan-recovery/stale)
+  require_movable_etcd_data
+  require_service_matches_inventory "${DATA_DIR}"
+  require_synchronized_clock
+  assess_swarm_membership manager
+  if ! is_new_node; then require_own_service_placeable; fi
+}
+
+apply() {
+  if [[ "${SWARM_MEMBERSHIP}" != 'member' ]]; then
+    # Rarely: this machine is not in the Swarm of ${RECOVERY_HOST}
+    step "6.1a Join the Swarm of ${RECOVERY_HOST}, which stops the containers of any other Swarm" join_swarm
+  fi
+  # Rarely: this machine is a new Swarm node
+  if is_new_node; then step "6.1a Pin ${SERVICE} to this node" pin_service_to_new_node; fi
+  if [[ "${MEMBERSHIP}" != 'voter' ]]; then
+    step "6.1a, 6.1b Stop ${SERVICE}, and move its etcd/ to ${DATA_DIR}/${RUN_DIR}/before" leave_old_cluster
+  fi
+  # Rarely: this host has moved
+  if has_own_address_changed; then step "6.1c Give ${SERVICE} the address ${ADDRESS}" apply_new_address; fi
+  # Rarely: this host or the recovery host has moved
+  if must_update_patroni_addresses; then step '6.1c Give the database instances here the new addresses' update_all_patroni_addresses; fi
+  step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_member
+  step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
+  step '6.1f Tag the Control Plane image, if this host knows it only by digest' tag_own_image
+  # Rarely: this machine is a new Swarm node
+  if is_new_node || has_marker_file new-node; then
+    step "6.1f Recreate the database services of ${HOST}" restore_database_services
+  fi
+  check_pending_instance_cleanup
+  # Rarely: this host is back after its instances were dropped
+  if [[ -n "${PENDING_INSTANCE_CLEANUP}" ]]; then step '6.1f Set the data of dropped instances aside' move_dropped_instances_aside; fi
+  if [[ "${BACKUP_RECOVERY_ID}" == "${RECOVERY_ID}" ]]; then
+    # Rarely: a backup is restored
+    step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
+  elif [[ "${STALE_RECOVERY_ID}" == "${RECOVERY_ID}" ]]; then
+    # When: a network partition has not been ruled out
+    step "6.1f Look for databases that were created while ${RECOVERY_HOST} was cut off" report_unknown_databases
+  fi
+  step '6.1f If a database node or instance is waiting, start databases/promote.sh' run_promote_script_if_needed
+}
+
+describe_consequences() {
+  announce_planned_effect "${HOST}" rejoins 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
+  add_irreversible_effect 'rejoining, after which there is no rollback'
+  announce_swarm_membership
+  if is_new_node; then announce_node_replacement "${HOST}"; fi
+  announce_returning_instances
+}
+
+exit_if_already_rejoined() {
+  # Without a .done file, the last run was cut short.
+  if is_recovery_dir_current && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi
+  if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
+}
+
+# Requires that a host that is already a voting member still has the disk with which it joined.
+require_data_of_this_recovery() {
+  if is_service_start_allowed || { is_recovery_dir_current && is_original_etcd_moved_aside; } \
+    || has_joined "${HOST}" "${API_URL}"; then
+    return
+  fi
+  die 78 "${HOST} is a voting member of the restored cluster, but it joined with a different disk" \
+    "if it has just joined, run this script again in a minute. If that disk is lost, ${REJOIN_ADVICE}"
+}
+
+# Requires that the cluster still has this host's entry, from Control Plane 0.7 or later.
+require_reattachable_host() {
+  local mode
+  if ! is_registered "${HOST}"; then
+    die 78 "the cluster has no host entry for ${HOST}" "join it as a new host: run ${HOST}/6-join.sh"
+  fi
+  mode=$(get_host_field "${HOST}" .etcd_mode)
+  if [[ -z "${mode}" ]]; then die 78 'a Control Plane older than 0.7 cannot reattach a host' "${REJOIN_ADVICE}"; fi
+}
+
+# Requires that no other server is joining. etcd admits one learner at a time.
+require_no_other_learner() {
+  local learner
+  if [[ "${MEMBERSHIP}" == 'learner' ]]; then return; fi
+  learner=$(get_members | awk '$3 == "learner" { print ($4 == "" ? $2 : $4) }')
+  if [[ -n "${learner}" ]]; then
+    die 75 "another server is still joining: ${learner}" 'let bash recover.sh finish there, then run this script again'
+  fi
+}
+
+# Reports any server that is still running the old cluster. The script continues despite this split brain, because the
+# way to end it is to reattach the old cluster's members.
+report_old_cluster() {
+  local voters hosts host
+  voters=$(get_voters)
+  hosts=$(list_old_cluster_hosts "${voters}" 1.3)
+  for host in ${hosts}; do report_split_brain "${host}"; done
+}
+
+pin_service_to_new_node() {
+  create_recovery_dir
+  create_marker_file new-node
+  pin_service_here
+}
+
+leave_old_cluster() {
+  create_recovery_dir
+  forget_lost_host_decision "${HOST}"
+  block_service_start
+  stop_returning_service
+  if is_original_etcd_moved_aside; then
+    # An earlier run of this script may just have turned this host from a learner into a voting member. Quorum then
+    # depends on this host, so it must restart with its current data. If etcd does not answer, assume that this has
+    # happened.
+    MEMBERSHIP=$(probe_etcd_member_role "${HOST}") || MEMBERSHIP='voter' # no answer suggests that quorum needs this host
+    if [[ "${MEMBERSHIP}" == 'voter' && -d etcd/member/wal ]]; then return; fi
+  else
+    run mkdir -p -- etcd # etcd/ may have been lost
+  fi
+  create_marker_file cleared
+  copy_for_rollback generated.config.json
+  set_aside etcd
+  point_config_at_recovery_host
+  make_credentials_synchronous
+  remove_stale_learner "${HOST}"
+}
+
+# Edits generated.config.json so that the Control Plane rejoins through the recovery host: sets the etcd mode to
+# `client`, with the recovery host as endpoint. A Control Plane that starts as a server and finds this mode joins the
+# cluster with its existing credentials.
+point_config_at_recovery_host() {
+  jq -c --arg endpoint "${RECOVERY_ETCD}" '.etcd_mode = "client" | .etcd_client.endpoints = [$endpoint]' \
+    generated.config.json >"${SCRATCH}/config"
+  run cp -a -- generated.config.json "${RUN_DIR}/config" # to keep the file's owner and mode
+  run cp -- "${SCRATCH}/config" "${RUN_DIR}/config"
+  run flush_to_disk "${RUN_DIR}/config"
+  # Change: write generated.config.json (so that it joins through ${RECOVERY_ETCD}; the original is kept)
+  run mv -T -- "${RUN_DIR}/config" generated.config.json
+  run flush_to_disk .
+}
+
+start_member() {
+  local problem
+  create_recovery_dir
+  allow_service_start
+  start_returning_service "${RECOVERY_ID}"
+  if [[ "${LAST_STATE}" != 'serving' ]]; then
+    problem="its API is ${LAST_STATE}"
+    if [[ "${LAST_STATE}" == 'silent' ]]; then problem='its API did not respond'; fi
+    die_timed_out "${HOST} did not join: ${problem}" \
+      'make sure that every voting member is up, then run this script again for another attempt'
+  fi
+}
+
+# ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, SAVED_ADDRESS_CHANGES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
+# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
+# one step omits its conditions, because a dry run shows a step only when they are met.
+show_planned_changes() {
+  local step_command="$1"
+  local row name flag conditions change
+  local -a printed=()
+  for row in "${CHANGES[@]}"; do
+    IFS='|' read -r name flag conditions change <<<"${row}"
+    if [[ -n "${flag}" && -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    if ! is_listed "${name}" "${step_command:-${name}}"; then continue; fi
+    if [[ -z "${step_command}" ]]; then change+="${conditions}"; fi
+    if is_one_of "${change}" "${printed[@]}"; then continue; fi
+    printed+=("${change}")
+    if has_any_address_changed; then change=$(replace_former_addresses . <<<"${change}"); fi
+    change=$(fill_in_variables "${change}")
+    print_dry_run_detail "    ${change}"
+  done
+}
+
+# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
+# yet is printed by its name. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  for pattern in '%\{([A-Za-z_]+)\}(.*)' '%\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-\$${reference}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
+#
+# Sets: ETCDCTL_ENDPOINTS, LOST_HOST_ACTION_OF, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, fates, id
+# State in plan-recovery/, on disk or in etcd: incident, joined
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+create_marker_file() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run flush_to_disk "${RUN_DIR}"
+}
+
+has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
+
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
+create_recovery_dir() {
+  local directory suffix
+  if is_recovery_dir_current; then return; fi
+  if has_marker_file id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+allow_service_start() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run flush_to_disk plan-recovery/joined
+}
+
+block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
+# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
+# is deleted when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
+# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
+# that there are no decisions.
+load_lost_host_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA LOST_HOST_ACTION_OF=()
+  if is_restoring; then
+    if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
+# come back after all, or once a replacement with the same name has joined.
+forget_lost_host_decision() {
+  local host="$1"
+  local record=''
+  if ! is_restoring; then record=$(get_recovery_status_from_etcd); fi
+  load_lost_host_decisions "${record}"
+  if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'LOST_HOST_ACTION_OF[${host}]'
+  # Rarely: the host had been given up
+  save_lost_host_decisions
+}
+
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
+is_restoring() {
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
+}
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, PLAN, PREPARE_SCRIPT, RECOVERY_API,
+#   RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
+# State in plan-recovery/, on disk or in etcd: joined, machine-id
+
+# == swarm/service.sh
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
+}
+
+# Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
+# no Swarm manager: the service's gate (a bind mount of a missing directory) keeps Swarm from restarting it.
+# When: its Control Plane is running
+stop_returning_service() { kill_containers; }
+
+# Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
+# caller must first open the gate, by creating the directory without which the service cannot start.
+start_returning_service() {
+  local recovery_id="$1"
+  local replicas
+  # Swarm starts the service by itself once the gate directory exists, unless a rollback has scaled the service to 0.
+  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
+  # Rarely: a rollback has scaled it down
+  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
+  if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
+  poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
+  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
+  if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
+    die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
+
+# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
+# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
+# error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ "${error}" == Pending* ]]; then
+    # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
+    die 75 "${service} does not start: ${error}" \
+      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+  elif [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
+# trying after one failure to rejoin a Swarm that was revived without it.
+probe_returning_service() {
+  local service_state node_state
+  service_state=$(get_service_state) || return
+  if [[ "${service_state}" == 'running' ]]; then
+    probe_api "${API_URL}" || return
+    return
+  fi
+  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
+  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+}
+
+# == swarm/docker.sh
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+# Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
+copy_for_rollback() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run flush_tree_to_disk "${RUN_DIR}/copying"
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# ==== 13. Hosts =======================================================================================================
+# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
+# aside. This also works in a cluster that has kept its quorum.
+#
+# Sets: PENDING_INSTANCE_CLEANUP
+# State in plan-recovery/, on disk or in etcd: cleared
+
+# == credentials.sh
+# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
+# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
+# leave a member that cannot start, and in a cluster of two members that loses quorum.
+
+# Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
+# writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
+# generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
+# the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
+make_credentials_synchronous() {
+  local owner="${OWNER/#reference/--reference=.}"
+  # When: the host has no certificates
+  if [[ ! -e certificates ]]; then
+    run mkdir -- certificates
+    # Change: chown ... certificates (an empty directory, for the Control Plane to fill)
+    run chown "${owner}" -- certificates
+  fi
+  # When: the host has no generated.config.json
+  if [[ ! -e generated.config.json ]]; then
+    # Change: write ./generated.config.json (a placeholder, for the Control Plane to fill)
+    run write_file ./generated.config.json <<<'{}'
+    # Change: chown ... generated.config.json
+    run chown "${owner}" -- generated.config.json
+  fi
+  # Change: chattr -R +S certificates generated.config.json (so that a power cut cannot leave them empty)
+  if ! type -P 'chattr' >/dev/null || ! run chattr -R +S certificates generated.config.json; then
+    advise_flushing_credentials
+  fi
+}
+
+# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
+# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
+advise_flushing_credentials() {
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
+  warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
+}
+
+# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
+flush_credentials() { run flush_to_disk generated.config.json certificates/* certificates .; }
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS
+
+# == etcd-client.sh
+
+# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
+remove_stale_learner() {
+  local host="$1"
+  local ids id
+  ids=$(get_etcd_members_of_host "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
+  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
+}
+
+report_fault_tolerance() {
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  if ((count < 3)); then
+    state+='; the cluster cannot survive another server failure'
+  else
+    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
+  fi
+  advise "${state}"
+  record_event voters text="${state}"
+  add_to_summary "Cluster: ${state}"
+  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
+  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_etcd_key_prefix() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_control_plane_etcd_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
+
+# == relocation.sh
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
+
+# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
+# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
+must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# ==== 13. Hosts =======================================================================================================
+
+# == join.sh
+
+verify_rejoined_server() {
+  local count
+  flush_credentials
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_etcd_member_role "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  count=$(get_voters | wc -l)
+  report_fault_tolerance "${count}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
+# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
+# answer on its own API.
+probe_health_of_hosts() {
+  local since="$1"
+  local statuses
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
+}
+
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state:-not listed}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: DOCKER_INFO, SWARM_MANAGER, SWARM_MEMBERSHIP, SWARM_NODE, SWARM_SETTINGS, SWARM_TOKEN
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
+# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
+# only a warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
+# because the operator may have pulled that image for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # When: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if run docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == cleared-hosts.sh
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
+# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Reason: a node that started on old data would lack every change made since it was dropped.
+
+# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
+# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
+# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
+# re-add script runs there and inspects the disk itself.
+list_pending_instance_cleanup() {
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_instance_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
+}
+
+# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
+# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
+list_dropped_instance_directories() {
+  local records="$1"
+  local databases database directories spec
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside,
+# or to confirm in etcd that it has done so.
+check_pending_instance_cleanup() {
+  local records
+  records=$(read_etcd_database_state)
+  PENDING_INSTANCE_CLEANUP=$(list_pending_instance_cleanup "${records}")
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_etcd_database_state() {
+  local records root
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_etcd_state_under_key_root() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{accepted,cleared,holds,losses,promotions,quarantine,removed}/ \
+    plan-recovery/{repairs,restore,retired,schemas,set-up,timelines,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
+# the creation time in its quarantine record matches the instance's own.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
+          "set-up timelines verdicts" | . / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == list-waiting-databases.jq
+
+# Reads the result of read_etcd_database_state, and prints the databases from which an instance on $host has been
+# dropped. Prints nothing if $host has already recorded that it has moved the data of those instances aside.
+jq_list_waiting_databases() {
+  jq '
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+die_database_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == list-dropped-directories.jq
+
+# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
+# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == drift.sh
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
+# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
+# find and report those databases. They delete nothing.
+
+describe_time_of_missed_changes() {
+  if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
+}
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
+}
+
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+    fi
+  done
+}
+
+# Records and prints a warning for each instance on this host that the restored data lacks. The restored etcd has
+# no login for such an instance, so the node picks a primary without considering it, even though it may have the newest
+# commits.
+warn_of_unknown_instances() {
+  local instances unknown when scope instance note
+  instances=$(read_etcd_database_state | jq -c .instances)
+  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
+    4<<<"${instances}")
+  if [[ -z "${unknown}" ]]; then return 0; fi
+  when=$(describe_time_of_missed_changes)
+  while read -r scope instance; do
+    note="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
+data before you add it again, which rewinds it"
+    # Change: etcdctl put plan-recovery/repairs/<instance> ...
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
+    warn "${note}"
+  done <<<"${unknown}"
+}
+
+describe_unknown_database() {
+  local database="$1"
+  local when stop_advice
+  when=$(describe_time_of_missed_changes) || return
+  stop_advice=$(describe_how_to_stop_instances "${database}")
+  echo "created ${when}, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# Warns of the instances and databases that are deployed, but missing from the restored data. That is not an error,
+# because the recovery must continue either way. Verification compares them again when all hosts are back.
+report_unknown_databases() {
+  local unknown database advice
+  warn_of_unknown_instances
+  if ! unknown=$(list_unknown_databases); then
+    warn 'could not compare the deployed databases with the restored data. Verification will try again'
+    return 0
+  fi
+  for database in ${unknown}; do
+    advice=$(describe_unknown_database "${database}")
+    warn "database ${database} was ${advice}"
+  done
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases || return
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_how_to_stop_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
+
+# == promote-script.sh
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+
+# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
+# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
+run_promote_script_if_needed() {
+  local records
+  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
+  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
+}
+
+list_promotion_keys() {
+  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+run_promote_script() {
+  run_bundle_script databases/promote.sh --host "${HOST}" --recovery-host "${RECOVERY_HOST}" "$@" \
+    ${OPTIONS[--also]:+--also "${OPTIONS[--also]}"} </dev/null >&3
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_expected_host_and_tools() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_interface_with_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(print_nat_advice "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin_nat
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+require_service_matches_inventory() {
+  local container service
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_matches_inventory "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+require_container_matches_inventory() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_data_dir_matches_inventory "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
+}
+
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_data_dir_matches_inventory() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+require_ports_match_inventory() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -Rsr "try fromjson.${key} | values" "${config}"); fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_mount_covering_data_dir() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_nat_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_interface_with_address "${address}"; then return 0; fi
+  translated=$(list_nat_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+print_nat_advice() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin_nat() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/power-cut.sh
+
+# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
+# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
+# init --force-new-cluster", which renews an expired certificate.
+require_working_disk_and_clock() {
+  local purpose="${1:-}"
+  local docker_root='' certificate
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_in_cert_validity "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
+can_renew_expired_swarm_cert() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
+# Swarm would not start the service here. Takes the output of "docker service inspect".
+require_placement_matches_host() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_hostname_constraints_met "${constraints}"
+}
+
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
+require_hostname_constraints_met() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+require_own_service_placeable() {
+  local service
+  service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
+  require_placement_matches_host "${service}"
+}
+
+# == power-cut.sh
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
+
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+require_clock_in_cert_validity() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if ! is_certificate "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory@Q}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_command_effect "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
+# waiting for a lost server, and the others here fail the second time.
+
+# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
+# timeout, comparing the spec shows whether the update has taken effect.
+get_spec_before_update() {
+  local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
+  if [[ "$*" =~ ${unrepeatable} ]]; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_command_effect() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # nor the names
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  detect_new_server_addresses "${HOST_STATES}"
+}
+
+load_host_entries() {
+  if ! read_host_entries; then
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the Swarm node ID in the Control Plane's entry for a host, or nothing.
+get_registered_swarm_node_id() {
+  local host="$1"
+  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+# Requires that this host's clock is within 15 s of the recovery host's.
+# The Control Plane lists a host whose clock is 30 s off as unreachable.
+require_synchronized_clock() {
+  local header remote_time local_time skew
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
+    || header=''
+  if [[ -z "${header}" ]]; then die 75 "could not read the time at ${RECOVERY_API}" 'run this script again in a minute'; fi
+  remote_time=$(date -d "${header}" +%s)
+  local_time=$(date +%s)
+  skew=$((remote_time - local_time))
+  if ((${skew#-} > 15)); then
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize them, then run this script again'
+  fi
+}
+
+# Requires that this machine has any certificates that the API asks for.
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
+  done
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    require_ca_certificate "${directory}"
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}") || return
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+require_ca_certificate() {
+  local directory="$1"
+  local damaged
+  damaged=$(list_damaged_credential_files "${directory}")
+  if [[ "${damaged}" == 'ca.crt' ]]; then
+    die 78 "${directory}/certificates/ca.crt is empty or incomplete" \
+      'copy certificates/ca.crt from another host of the cluster or from a backup archive, then run this script again'
+  fi
+}
+
+list_damaged_credential_files() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_file_truncated "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_file_truncated "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  echo "${damaged}"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_file_truncated() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # stops at a NUL byte, which a power cut can leave in a file
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# Exports the etcd credentials from a data directory for etcdctl. The password goes into the environment, because any
+# user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker_file() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
+# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
+is_recovery_of_this_bundle() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
+    || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Requires that no rollback was interrupted on this host.
+require_no_partial_rollback() {
+  if is_recovery_in_state rolling-back; then
+    die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
+  fi
+}
+
+is_recovery_dir_current() {
+  has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
+}
+
+# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
+# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
+# RUN_DIR to free space never keeps a service from starting.
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_recovery_number
+}
+
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_recovery_number() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local limit status=0
+  seconds=$(add_time_for_name_lookup "${seconds}") || return
+  limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+add_time_for_name_lookup() {
+  local seconds="$1"
+  if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
+  echo "${seconds}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Prints the etcd members that have a server's name or peer URL, in the format of get_members.
+get_etcd_members_of_host() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints a server's role in the etcd cluster: voter, learner or absent.
+probe_etcd_member_role() {
+  local host="$1"
+  local entry role
+  entry=$(get_etcd_members_of_host "${host}" 2>/dev/null) || return
+  read -r _ _ role _ <<<"${entry}"
+  echo "${role:-absent}"
+}
+
+# == etcd-server.sh
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# ==== 5. State ========================================================================================================
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+has_finished_job() {
+  local directory="$1" job
+  for job in "${@:2}"; do
+    if has_finished_job_for "${HOST}" "${directory}" "${job}"; then return 0; fi
+  done
+  return 1
+}
+
+# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
+# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+has_finished_job_for() {
+  local host="$1" directory="$2" job="$3"
+  local script="${job#client-}"
+  if [[ "${job}" == 'clients' ]]; then script='start-clients'; fi
+  if [[ "${host}" != "${HOST}" ]]; then script+="-${host}"; fi
+  has_any_file "${directory}/${job}.${host}.done" \
+    "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
+}
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_finished_job "${directory}" undo || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
+    echo finished
+  elif [[ -e "${directory}/started" ]] || has_finished_job "${directory}" start \
+    || has_allowed_restored_etcd_start "${directory}"; then
+    echo started
+  elif has_finished_job "${directory}" reattach join client-clear client-restart \
+    || [[ -e "${directory}/returned" ]]; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif [[ -e "${directory}/before/etcd" ]] || has_finished_job "${directory}" restore rewrite; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before} || has_finished_job "${directory}" prepare; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
+has_allowed_restored_etcd_start() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_recovery_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_new_address "${move%%=*}" "${move#*=}"
+    set_host_address "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_new_address() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "to list the addresses of ${host}, run there: ip -o address"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory has a host name for ${host} (${known%% *}), not an IP address" \
+      "make that name resolve to ${address}, and leave ${host} out of --address and --moved"
+  elif ! is_same_ip_version "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+set_host_address() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST:-}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+detect_new_server_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then set_host_address "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
+  moves=$(list_address_changes)
+  if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
+list_address_changes() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == relocation.sh
+
+# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
+# or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == join.sh
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local api_state
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
+  [[ "${api_state}" == 'serving' ]]
+}
+
+report_split_brain() {
+  local host="$1"
+  record_event split-brain hosts="${host}"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+
+# == old-cluster.sh
+# The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
+# then promote a replica there, which this host's etcd data knows nothing about.
+
+# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
+# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
+# `HOST unknown` for each that accepts connections but does not answer.
+probe_old_cluster() {
+  local voters="$1" seconds="$2"
+  local host outsiders=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
+  done
+  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+}
+
+probe_server_outside_cluster() {
+  local seconds="$1" host="$2"
+  local state voters
+  state=$(probe_server "${host}" "${seconds}") || return
+  if ! is_one_of "${state}" serving unknown; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
+  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+}
+
+# Prints the servers that run the old cluster, separated by spaces.
+list_old_cluster_hosts() { probe_old_cluster "$1" "$2" | sed -n 's/ serving$//p' | paste -sd ' '; }
+
+# ==== 3. Cluster ======================================================================================================
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Asks the etcd member at a client URL whether it has a leader. Prints yes, no, or silent if there is no usable answer.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") \
+    || is_http_or_network_error || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                          it has a leader
+#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
+#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   uninitialized                    it has no data
+#   unreachable                      no port accepts a connection, which does not prove that it is off
+#   unknown                          a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host's IP address has changed, its certificate may not cover the new one yet, so probe it on loopback.
+  if [[ "${host}" == "${HOST}" ]] && has_own_address_changed; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_with_address "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_with_address "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening_endpoints "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at_urls "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at_urls() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters} ${has_leader}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# == voters.sh
+
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
+list_voting_members() {
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == membership.sh
+
+# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
+# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
+# join, this also reads the join token for the given role.
+assess_swarm_membership() {
+  local role="$1"
+  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
+    probe_swarm_membership || true
+  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
+  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
+  case "${SWARM_MEMBERSHIP}" in
+    member) ;;
+    foreign | none) require_swarm_token "${role}" ;;
+    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    *)
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
+      ;;
+  esac
+}
+
+# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
+# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
+# without the recovery host does not prove that this machine is in another Swarm.
+probe_swarm_membership() {
+  local fields node_state node manager known_managers
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm: "docker info" can take 20 s
+  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
+  IFS=, read -r node_state node known_managers <<<"${fields}"
+  manager=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
+  if [[ "${node_state}" == 'inactive' ]]; then
+    echo none
+  elif has_stale_swarm_address; then
+    echo foreign
+  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
+    echo "member ${node}"
+  elif is_only_manager || has_foreign_swarm_certificate; then
+    echo foreign
+  else
+    echo "${node_state}"
+  fi
+}
+
+# Succeeds if this machine is the only manager of its Swarm. That happens if someone has also run "docker swarm init
+# --force-new-cluster" here, which splits off a separate Swarm with the same certificates. Docker reports the number of
+# managers only if it has a leader.
+is_only_manager() {
+  is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}"
+}
+
+has_foreign_swarm_certificate() {
+  local docker_root own_id port remote_id
+  docker_root=$(get_docker_info .DockerRootDir) || abort
+  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
+  port=$(get_swarm_settings | jq '.managerPort // 2377') || abort
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
+    || true
+  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
+} 2>/dev/null
+
+get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
+# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
+# Swarm may use another network or port than the script assumes.
+require_swarm_token() {
+  local role="$1"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
+  SWARM_TOKEN=''
+  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
+    info "You will need the Swarm's join token. To get it, ${how}"
+    return
+  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
+    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
+  elif [[ -r "${file}" ]]; then
+    SWARM_TOKEN=$(<"${file}")
+  fi
+  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
+    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
+      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  fi
+  SWARM_TOKEN="${BASH_REMATCH[1]}"
+  SWARM_MANAGER="${BASH_REMATCH[3]}"
+}
+
+announce_swarm_membership() {
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    announce_planned_effect "${HOST}" "changes-swarm:${RECOVERY_HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible_effect 'leaving that Swarm'
+  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
+    announce_planned_effect "${HOST}" "joins-swarm:${RECOVERY_HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+  fi
+}
+
+# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
+is_new_node() {
+  local recorded
+  recorded=$(get_registered_swarm_node_id "${HOST}") || abort
+  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/new-address.sh
+
+# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
+# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
+# node's address is still valid if the Swarm runs on a separate network that has not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  has_own_address_changed || return 1
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || abort
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! is_own_address "${address}"
+} 2>/dev/null
+
+# ==== 8. Swarm ========================================================================================================
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == hosts.sh
+# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
+# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
+# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+
+# Takes the recovery host from --recovery-host, or else from the inventory, or else from the argument.
+select_recovery_host() {
+  local host="${1:-}"
+  if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
+  host="${OPTIONS['--recovery-host']:-${host}}"
+  if [[ -z "${host}" ]]; then
+    die 64 'this script has to be told the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+  fi
+  require_possible_recovery_host "${host}"
+  use_recovery_host "${host}"
+}
+
+# A server cannot rejoin the cluster through itself.
+select_other_recovery_host() {
+  select_recovery_host ''
+  if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
+    die 64 "${HOST} is the recovery host, and this script is for the other servers" 'run bash recover.sh, which chooses the script'
+  fi
+}
+
+require_possible_recovery_host() {
+  local host="$1"
+  if ! is_one_of "${host}" "${SERVERS[@]}"; then
+    die 64 "${host} is not a server" "choose from: ${RECOVERY_HOSTS[*]}"
+  elif ! is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
+    die 64 "this bundle recovers on ${RECOVERY_HOSTS[*]}" "recover on ${host} ${OTHER_BUNDLE_ADVICE}, or else on ${RECOVERY_HOSTS[*]}"
+  fi
+}
+
+# shellcheck disable=SC2034  # no script reads all of these
+use_recovery_host() {
+  local address
+  RECOVERY_HOST="$1"
+  PLAN="${CLUSTER}-${RECOVERY_HOST}-${RUN_DIGEST}" PREPARE_SCRIPT="${RECOVERY_HOST}/1-prepare.sh"
+  RECOVERY_API="${API_URL_OF["${RECOVERY_HOST}"]}" RECOVERY_ETCD="${CLIENT_URL_OF["${RECOVERY_HOST}"]}"
+  address="${RECOVERY_API#*://}"
+  RECOVERY_MANAGER="${address%:*}:2377"
+  set_rejoin_advice "${HOST}"
+}
+
+# Sets REJOIN_ADVICE to what the operator can do if a host has lost its credentials.
+# shellcheck disable=SC2034  # only some scripts read it
+set_rejoin_advice() {
+  local host="$1"
+  REJOIN_ADVICE="run on ${RECOVERY_HOST}: bash recover.sh --replace ${host} --remove-running ${host}; then on ${host}: bash recover.sh"
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
+}
+
+# == swarm/placement.sh
+
+announce_node_replacement() {
+  local host="$1"
+  announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
+  add_irreversible_effect "removing the former node of ${host} from the Swarm"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == returning-instances.sh
+
+announce_returning_instances() {
+  local records consequences
+  records=$(read_etcd_database_state)
+  consequences=$(jq -r --arg host "${HOST}" \
+    '.instances[] | select(.host == $host).scope | "\(.) keeps-instance:\($host) keeps its instance on \($host)"' <<<"${records}")
+  announce_planned_effects "${consequences}"
+  announce_restart_for_new_addresses
+  announce_dropped_instances "${records}"
+  announce_pending_promotions "${records}"
+}
+
+announce_restart_for_new_addresses() {
+  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" restarts-instances 'restarts its database instances with the new addresses'; fi
+}
+
+# == cleared-hosts.sh
+
+announce_dropped_instances() {
+  local records="$1"
+  local work directories
+  work=$(list_pending_instance_cleanup "${records}")
+  if [[ -z "${work}" ]]; then return 0; fi
+  directories=$(list_dropped_instance_directories "${records}")
+  announce_old_instances "${directories}"
+  announce_planned_effect "${HOST}" ready-for-copies 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
+}
+
+# == old-instances.sh
+# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
+# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
+# node.
+
+announce_old_instances() {
+  local directories="$1"
+  local directory
+  while IFS= read -r directory && [[ -n "${directory}" ]]; do
+    announce_planned_effect "${directory##*/}" set-aside 'has been dropped. Its data here is set aside, not deleted'
+  done <<<"${directories}"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == consequences.sh
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
+
+announce_held_node() {
+  local scope="$1"
+  announce_planned_effect "${scope}" promotes-most-advanced 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
+}
+
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_planned_effect "${scope}" resumes-replication 'resumes replication with any other node that is back'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
+}
+
+announce_pending_promotions() {
+  local records="$1"
+  local holds chosen scope rejoining
+  holds=$(list_active_promotion_holds "${records}")
+  for scope in ${holds}; do
+    chosen=$(jq -r --arg scope "${scope}" --arg named "${OPTIONS[--promote]:-}" \
+      'first(.instances[] | select(.scope == $scope and IN(.id; $named / "," | .[])).id)' <<<"${records}")
+    if [[ -n "${chosen}" ]]; then
+      announce_planned_effect "${scope}" "promotes:${chosen}" "has no primary. ${chosen} is promoted, as --promote asks"
+    else
+      announce_held_node "${scope}"
+    fi
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible_effect 'promoting a replica'; fi
+  announce_unfinished_promotions
+  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
+    | "\(.) replica-rejoins:\($host) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
+  announce_planned_effects "${rejoining}"
+}
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
+list_recorded_promotion_holds() {
+  local records="$1"
+  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
+}
+
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
+# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
+# the nodes of those instances are about to be held again.
+list_active_promotion_holds() {
+  local records="$1"
+  if has_any_file plan-recovery/stopped/*; then
+    list_recorded_promotion_holds "${records}"
+  else
+    jq -r '.holds | keys[]' <<<"${records}"
+  fi
+}
+
+list_promotion_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# == swarm/gate.sh
+
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
+# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
+# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
+# settings are saved in labels, from which update_and_unblock_service restores them.
+block_start_until_recovered() {
+  local service="$1" data_dir="$2" recovery_id="$3"
+  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
+  local settings saved_delay delay mode limits active_gate limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
+  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
+  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
+  # schedule it, because that task now belongs to an earlier version of the service.
+  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
+  if [[ -z "${saved_delay}" ]]; then
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
+  # Docker reads a mount as a CSV record.
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# == swarm/new-address.sh
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# Puts a host's new IP address into the environment of its Swarm service. The Control Plane advertises the addresses in
+# its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Restarts an instance by stopping its container, which Swarm then replaces.
+restart_running_instance() {
+  local instance="$1"
+  local containers id
+  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
+  # Change: docker stop <container> (of that instance, if it is running)
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
+}
+
+# Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
+# Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
+allow_new_addresses_in_pg_hba() { cat; }
+
+# Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
+# it contains only the instance's name on the database's network.
+renew_instance_certificate() { :; }
+
+# == swarm/placement.sh
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# Constrains a service to run on the Swarm node of a replacement machine, and removes the old node from the Swarm.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
+    # Irreversible: docker node demote <old node>
+    run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
+    run docker_once node rm --force "${old_node}" \
+      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
+  fi
+}
+
+# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
+# other error, the node may still exist.
+is_unknown_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's environment as NAME=VALUE lines. Prints the variables that need a new value when its host's IP
+# address changes from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# == swarm/settings-before-gate.jq
+
+# Reads "docker service inspect", and prints the settings that block_start_until_recovered will override, so that they
+# can be restored later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the
+# current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted,
+# because a gated task keeps failing until its host has been recovered, and Swarm must keep retrying it.
+# The last field is the directory of the gate that the service already has, unless the service is scaled down.
+jq_settings_before_gate() {
+  jq '
+    .[0].Spec | [
+      .Labels["plan.recovery.env"] // "",
+      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" ")),
+      ([select(.Mode.Replicated.Replicas == 1).TaskTemplate.ContainerSpec.Mounts[]?
+        | select(.Target == "/plan-recovery").Source] | last // "")
+    ] | join(";")' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+
+save_lost_host_decisions() {
+  local entries
+  entries=$(format_lost_host_decisions)
+  record_event decisions hosts="${entries}"
+  if is_restoring; then
+    run write_file "${RUN_DIR}/fates" <<<"${entries}"
+  else
+    # When: etcd has been restored
+    save_lost_host_decisions_to_etcd
+  fi
+}
+
+save_lost_host_decisions_to_etcd() {
+  local entries
+  entries=$(format_lost_host_decisions)
+  save_recovery_status_to_etcd "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
+format_lost_host_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${LOST_HOST_ACTION_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# == incident.sh
+
+save_recovery_status_to_etcd() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+get_backup_metadata() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_file_system_responding() {
+  local path="$1"
+  local status=0 timed_out=124
+  with_timeout 3 stat -f -- "${path}" || status="$?"
+  ((status != timed_out))
+} >/dev/null 2>&1
+
+# ==== 8. Swarm ========================================================================================================
+
+# == membership.sh
+
+# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
+join_swarm() {
+  local error
+  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
+  load_swarm_settings
+  if [[ -z "${SWARM_MANAGER}" ]]; then
+    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
+  fi
+  build_join_request >"${SCRATCH}/swarm-join"
+  tag_own_image # leaving a Swarm removes the container that names the image
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    demote_own_swarm_manager
+    leave_swarm
+  fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
+  error=$(<"${SCRATCH}/output")
+  if [[ -z "${error}" ]]; then return; fi
+  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
+  # join, the state is "none" and the wait ends at once.
+  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
+  if [[ "${LAST_STATE}" != member* ]]; then
+    die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
+  fi
+}
+
+# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # Without an address, Docker advertises the one from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_saved_address_if_local listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
+}
+
+# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
+# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
+demote_own_swarm_manager() {
+  local node state
+  has_own_address_changed || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # the Swarm has no leader
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
+    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
+} 2>/dev/null
+
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
+}
+
+pin_service_here() {
+  local node
+  wait_to_become_manager
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  pin_service "${SERVICE}" "${node}"
+}
+
+# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
+# their own, and their Swarm shows the recovery host as down.
+probe_recovery_node() {
+  local node
+  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
+  probe_node "${node}"
+}
+
+# == revival.sh
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
+# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
+# recovery saved before it left the old Swarm, and the running Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_backup_metadata .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  # A failure must not stop a recovery, which may need no backup at all.
+  with_timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' \
+    || warn "could not read the Swarm's settings from ${archive}; continuing without them"
+}
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
+get_saved_address_if_local() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_control_plane_etcd_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_instances_without_data() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
+}
+
+# Prints the instances that an operator stopped through the API.
+list_stopped_instances() {
+  local database="$1"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+}
+
+# == drift.sh
+
+# Warns about every difference between the restored backup and the databases that are really deployed.
+report_database_drift() {
+  local known database lost
+  create_marker_file from-backup
+  report_unknown_databases
+  if ! known=$(list_databases); then
+    warn "could not check that the databases in the backup have their data on ${HOST}. Verification will try again"
+    return 0
+  fi
+  for database in ${known}; do
+    if ! lost=$(list_instances_without_data "${database}"); then
+      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
+    elif [[ -n "${lost}" ]]; then
+      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
+Verification will show the remedy"
+    fi
+  done
+  if [[ -n "${known}" ]]; then
+    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
+  fi
+}
+
+# == relocation.sh
+
+# Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
+# database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
+# instances are restarted, because Patroni reads the etcd endpoints only at startup.
+update_all_patroni_addresses() {
+  local files file
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then update_patroni_addresses "${file%/configs/*}" </dev/null; fi
+  done <<<"${files}"
+}
+
+update_patroni_addresses() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(allow_new_addresses_in_pg_hba <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
+}
+
+# == swarm/database-services.sh
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
+
+# Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
+# causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
+# later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if [[ -z "${databases}" ]]; then return 0; fi
+  node_ids=$(docker_retry node ls --quiet)
+  # Map each host to its Swarm node id. Skip hosts that have not returned, whose ids still belong to the old Swarm.
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  for database in ${databases}; do
+    recreate_database_swarm_objects "${database}" "${nodes}"
+  done
+  update_service_node_constraints "${nodes}"
+}
+
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
+update_service_node_constraints() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  if [[ -z "${changes}" ]]; then return 0; fi
+  while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+    run docker_retry service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+recreate_database_swarm_objects() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker_retry network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
+  if [[ -z "${requests}" ]]; then return 0; fi
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  log_change "POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == cleared-hosts.sh
+
+record_host_cleared_of_old_data() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/cleared/${host}
+  run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
+}
+
+move_dropped_instances_aside() {
+  local records directories RECOVERY_ID RUN_DIR
+  RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  records=$(read_etcd_database_state)
+  directories=$(list_dropped_instance_directories "${records}")
+  exit_if_any_is_mount_point 1 "${directories}"
+  if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
+  set_instances_aside "${directories}"
+  record_host_cleared_of_old_data "${HOST}"
+}
+
+# == old-instances.sh
+
+exit_if_any_is_mount_point() {
+  local status="$1" directories="$2"
+  local directory
+  while IFS= read -r directory; do
+    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
+      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
+        'unmount it and remove the empty directory, then run this script again'
+    fi
+  done <<<"${directories}"
+}
+
+# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
+# have a file system of their own, so moving them anywhere else could mean copying all their data.
+set_instances_aside() {
+  local listing="$1"
+  local directory target
+  local -a directories=()
+  if [[ -n "${listing}" ]]; then mapfile -t directories <<<"${listing}"; fi
+  for directory in "${directories[@]}"; do
+    target="${directory%/*}/.before-${RECOVERY_ID}"
+    stop_old_instance "${directory##*/}"
+    if [[ -e "${directory}" ]]; then
+      run mkdir -p -- "${target}"
+      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
+      run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
+      info "Moved ${directory} to ${target}"
+    fi
+    remove_old_instance_unit "${directory##*/}"
+  done
+}
+
+# == swarm/old-instances.sh
+
+# Waits for the container of a dropped instance to stop. The instance's Swarm service was deleted when this host was
+# removed. So if a container keeps running, it belongs to a service that the cluster does not know about, and the
+# operator must stop it.
+stop_old_instance() {
+  local instance="$1"
+  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
+    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
+      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
+  fi
+}
+
+probe_instance_container() {
+  local instance="$1"
+  local containers
+  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
+remove_old_instance_unit() { :; }
+
+# #### Helpers #########################################################################################################
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+#
+# Sets: BUNDLED_TOOLS_DIR, EXIT_HOOKS, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_TERMINAL_RELAY, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
+
+# == child-scripts.sh
+# Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
+
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" <&0 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
+  return "${status}"
+}
+
+# Runs another script of this bundle with this script's common options, and exits if it fails.
+run_bundle_script() {
+  local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
+  local given status=0
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
+}
+
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    wait_for_process "${DEADLINE_FRESH}" "${pid}"
+  done
+}
+
+# == consequences.sh
+# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
+
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
+# `effect` must have every value that `description` names.
+announce_planned_effect() {
+  local subject="$1" effect="$2" description="$3"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${effect} ${description}"
+  elif ! has_operator_confirmed_script; then
+    return 0
+  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
+  else
+    exit_to_confirm_again "${subject} ${description}"
+  fi
+}
+
+# Makes recover.sh repeat the dry run and its prompt.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
+announce_planned_effects() {
+  local consequences="$1"
+  local subject effect description
+  while read -r subject effect description; do
+    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${effect}" "${description}"; fi
+  done <<<"${consequences}"
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
+# == data-directory.sh
+
+get_nearest_existing_directory() {
+  local path="$1"
+  until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
+  printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Requires that the data is writable, and has no symlink or mount point in it.
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
+require_movable_etcd_data() {
+  local path obstacles
+  local -a renamed=(etcd certificates generated.config.json)
+  obstacles=$(
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
+    if [[ -L plan-recovery ]]; then echo plan-recovery; fi
+    get_mounts_blocking_rename
+  )
+  if [[ -n "${obstacles}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+      'replace it with a real directory or file holding the same data'
+  fi
+  for path in . "${renamed[@]}"; do
+    if [[ -e "${path}" && ! -w "${path}" ]]; then
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+    fi
+  done
+}
+
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
+get_mounts_blocking_rename() {
+  local escaped mount_point
+  while read -r _ _ _ _ escaped _; do
+    printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
+    case "${mount_point#"${PWD}/"}" in
+      etcd | etcd/* | certificates | certificates/* | generated.config.json | plan-recovery)
+        printf '%s\n' "${mount_point#"${PWD}/"}"
+        ;;
+      *) ;;
+    esac
+  done </proc/self/mountinfo
+}
+
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  flush_to_disk "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  flush_to_disk "${path%/*}"
+}
+
+# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+rewrite_file() {
+  local path="$1"
+  cat >"${SCRATCH}/rewritten"
+  run cp -a --backup=numbered -- "${path}" "${path}.old"
+  run cp -a -- "${path}" "${path}.new"
+  run cp -- "${SCRATCH}/rewritten" "${path}.new"
+  run flush_to_disk "${path}.old" "${path}.new"
+  run mv -T -- "${path}.new" "${path}"
+  run with_timeout 600 sync --file-system -- "${path}"
+}
+
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
+
+# == events.sh
+# Records what a script does as events, from which `plan record` builds the post-mortem.
+#
+# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
+# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+
+# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
+# start than the flush takes.
+record_event() {
+  local kind="$1" fields=("${@:2}")
+  local field value event="{\"event\":\"${kind}\""
+  for field in "${fields[@]}"; do
+    value="${field#*=}"
+    value="${value//\\/\\\\}"
+    value="${value//\"/\\\"}"
+    event+=",\"${field%%=*}\":\"${value//[[:cntrl:]]/ }\""
+  done
+  record_events "${event}}"
+}
+
+# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
+# that is refused, records nothing.
+record_events() {
+  local events="$1"
+  local event
+  if [[ -n "${EVENT_QUEUE:-}" ]]; then
+    printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
+    return 0
+  fi
+  # The colon after the script's name tells an event from a message that happens to look like one.
+  while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
+  flush_to_disk "${LOG_FILE}" || true
+  # An error may quote the rows of a database, and more people can read syslog than this log.
+  if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
+  with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
+} 2>/dev/null
+
+# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
+# a variable would miss the changes of subshells.
+log_change() {
+  local command="$1"
+  debug "run: ${command}"
+  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+}
+
+# Tells the operator that data is lost or at risk, and records it.
+report_data_loss() {
+  local label="$1" text="$2"
+  info "${label}: ${text}"
+  record_event loss text="${text}"
+}
+
+# == failures.sh
+# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
+# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
+# function that is called from a condition, so such a function has to check the status of every command itself.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
+is_die_exit_status() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits after a query has failed. The error names the value that could not be read, and the step that is unfinished.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
+  local -a code etcd_failure=()
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
+    mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
+  fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+  fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
+has_match() {
+  grep -q "$@" && return 0
+  has_exit_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
+has_exit_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
+# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
+# error, programs often also report that their input is invalid.
+has_expected_outcome() {
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_out_of_resources_error "${output}" || is_permission_or_io_error "${output}"; then
+    return 1
+  fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
+}
+
+is_out_of_resources_error() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local disk='no space left|disk quota exceeded|read-only file system|file too large'
+  local descriptors='too many open files|file descriptor limit'
+  [[ "${output,,}" =~ ${memory}|${disk}|${descriptors} ]]
+}
+
+is_permission_or_io_error() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
+# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
+# secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_out_of_resources_error "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
+# exit status and message with which that program answers no.
+report_unexpected_outcome() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
+# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+is_successful() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || abort
+  ((status == 0))
+}
+
+# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+get_output_allowing_failure() {
+  local no="$1" command=("${@:2}")
+  local output status=0
+  output=$("${command[@]}" 2>&1) || status=$?
+  report_unexpected_outcome "${no}" "${command[*]}" "${status}" "${output}" || return
+  printf '%s\n' "${output}"
+}
+
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+take_lock() {
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_exit_status 3 || abort
+  return 1
+}
+
+# == file-checks.sh
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
+
+is_certificate() {
+  local file="$1"
+  if [[ ! -f "${file}" ]]; then return 1; fi
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+}
+
+# For a directory that is not a mount point, mountpoint exits with 32 since util-linux 2.37, and with 1 before that.
+is_mount_point() {
+  local directory="$1"
+  is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
+}
+
+# == files.sh
+# Reads the attributes of files, and flushes them to disk, without touching any other file system.
+#
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
+# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Rule: the scripts use these functions in place of those three commands.
+
+# Prints attributes of a file, in a format of find -printf. Follows symbolic links.
+describe_file() {
+  local format="$1" files=("${@:2}")
+  find -L "${files[@]}" -maxdepth 0 -printf "${format}\n"
+}
+
+# Flushes the contents of files, or the entries of directories, so that they survive a power cut.
+flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
+
+flush_tree_to_disk() {
+  local directory="$1"
+  with_timeout 600 find "${directory}" -exec sync --data -- '{}' +
+}
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# Starts the background process that prints "Still working", unless a parent script has already started it. The process
+# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
+# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  mkfifo -- "${SCRATCH}/heartbeat"
+  (
+    print_still_working_notices <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    echo "$!" >"${SCRATCH}/heartbeat.pid"
+  )
+  HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
+  export PLAN_HEARTBEAT_FD
+}
+
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
+stop_heartbeat() {
+  local deadline=$((SECONDS + 3))
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
+}
+
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
+# is asking, so that the script gives up its lock.
+print_still_working_notices() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    elif [[ "${last}" == 'question '* ]] && has_session_dropped; then
+      kill "${last#question }" || true
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Succeeds if a list, separated by commas or white space, has exactly this item.
+is_listed() {
+  local wanted="$1" list="$2"
+  local -a items
+  read -ra items <<<"${list//[,$'\n']/ }"
+  is_one_of "${wanted}" "${items[@]}"
+}
+
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
+query_each_in_parallel() {
+  local list="$1" ask=("${@:2}")
+  local item others answer status=0
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  query_each_in_parallel "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
+  }
+}
+
+# == network.sh
+
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
+# enough to look for a match. A probe needs look_up_host.
+get_ip_addresses() {
+  local address="$1"
+  local entries not_found=2 timed_out=124
+  if ! is_host_name "${address}"; then
+    printf '%s\n' "${address}"
+  elif entries=$(call_resolver getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
+  else
+    has_exit_status "${not_found}" || has_exit_status "${timed_out}"
+  fi
+}
+
+# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+look_up_host() {
+  local address="$1"
+  local ip_addresses
+  ip_addresses=$(get_ip_addresses "${address}") || return
+  if [[ -z "${ip_addresses}" ]] && is_host_name "${address}" && ! is_name_unknown "${address}"; then
+    die_timed_out "could not look up ${address}, because no name server has answered" \
+      'correct /etc/resolv.conf, or list the hosts of the cluster in /etc/hosts, then run this script again'
+  fi
+  printf '%s' "${ip_addresses}"
+}
+
+# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
+# 1 s, in place of its usual 5 s.
+call_resolver() {
+  local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
+  RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
+}
+
+is_host_name() {
+  local address="$1"
+  [[ ! "${address}" =~ ^[0-9.]*$|: ]]
+}
+
+# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
+# but bash prints the reason.
+is_name_unknown() {
+  local name="$1"
+  local error
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(call_resolver bash -c '</dev/tcp/"$0"/"$1"' "${name}" 0 2>&1) || true
+  [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
+}
+
+# Requires that the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
+# long it waits for a lost name server, so it could not start. The first lookup lets a cache or a stub resolver notice the loss.
+require_quick_name_lookup() {
+  local address="$1"
+  local status=0 timed_out=124
+  if ! is_host_name "${address}"; then return 0; fi
+  with_timeout 30 getent ahosts "${address}" >/dev/null || true
+  with_timeout 2 getent ahosts "${address}" >/dev/null || status=$?
+  if ((status == timed_out)); then
+    die 75 "looking up ${address} is so slow that the Control Plane could not start" \
+      "remove the lost name server from /etc/resolv.conf, or shorten the wait for it: echo 'options timeout:1' >>/etc/resolv.conf"
+  fi
+}
+
+is_ip_address() {
+  local address="$1"
+  local -r byte='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+  [[ "${address}" =~ ^(${byte}\.){3}${byte}$ || "${address}" =~ ^[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*$ ]]
+}
+
+is_same_ip_version() {
+  local first="$1" second="$2"
+  if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
+}
+
+has_interface_with_address() {
+  local address="$1"
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_route "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
+}
+
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
+get_url_with_address() {
+  local url="$1" address="$2"
+  if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
+  printf '%s\n' "${url%%://*}://${address}:${url##*:}"
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
+# that it takes to look up a name.
+probe_port() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  local ip_addresses ip_address state best='silent'
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  ip_addresses=$(look_up_host "${endpoint%:*}") || return
+  for ip_address in ${ip_addresses}; do
+    state=$(probe_ip_address "${ip_address}" "${endpoint##*:}" "${seconds}") || return
+    if [[ "${state}" != 'silent' ]]; then best="${state}"; fi
+    if [[ "${state}" == 'open' ]]; then break; fi
+  done
+  echo "${best}"
+}
+
+# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
+# this machine's own, because a server that is wrongly taken for silent could have quorum.
+probe_ip_address() {
+  local ip_address="$1" port="$2" seconds="$3"
+  local error status=0
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  error=$(with_timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${ip_address}" "${port}" 2>&1) || status=$?
+  if ((status == 0)); then
+    echo open
+  elif ((status == 1)) && [[ "${error}" == *'Connection refused'* ]]; then
+    echo refused
+  elif ((status == 124)) || { ((status == 1)) && is_unreachable_error "${ip_address}" "${error##*: }"; }; then
+    echo silent
+  else
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+}
+
+# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
+# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+is_unreachable_error() {
+  local address="$1" error="${2,,}"
+  local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
+  local firewall='permission denied|not permitted'
+  [[ "${error}" =~ ${network}|${firewall} ]] || [[ "${error}" == 'cannot assign '* && ! "${address}" =~ ^[0-9.]+$ ]]
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
+
+print_endpoint_if_listening() {
+  local seconds="$1" endpoint="$2"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
+}
+
+# Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
+# a slow name server does not use up the time for the request.
+http_request() {
+  local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
+  local name port ip_addresses factor="${WAIT_FACTOR:-1}"
+  local -a resolved=()
+  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
+  # line, so this returns the status that older versions give it.
+  if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
+  if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
+  if is_host_name "${name:-}"; then
+    ip_addresses=$(look_up_host "${name}" | sed '/:/ s/.*/[&]/' | paste -sd ,) || return
+    if [[ -n "${ip_addresses}" ]]; then resolved=(--resolve "${name}:${port}:${ip_addresses}"); fi
+  fi
+  with_timeout "$((seconds + 3))" curl -q -s --globoff --noproxy '*' --connect-timeout "$((3 * factor))" \
+    --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
+}
+
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
+# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
+# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+is_http_or_network_error() {
+  local status="$?"
+  case "${status}" in
+    6 | 7 | 28 | 124) ;;                   # no such name, no connection, or a timeout
+    8 | 16 | 18 | 22 | 52 | 55 | 56 | 92) ;; # an HTTP error, or a broken response
+    35 | 51 | 60) ;;                       # a failed TLS handshake
+    43 | 58 | 77) ;;                       # a key, certificate or CA file that curl cannot load
+    *) return "${status}" ;;
+  esac
+}
+
+# == options.sh
+
+# Parses the command line into OPTIONS. OPTION_SYNTAX maps each valid flag to the name of its value, such as FILE.
+parse_options() {
+  local flag
+  while (($# > 0)); do
+    flag="$1"
+    if [[ "${flag}" == '--help' ]]; then
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
+      exit 0
+    elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
+    elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
+      OPTIONS["${flag}"]='yes'
+      shift
+    else
+      set_option "${flag}" "${2:-}"
+      shift 2
+    fi
+  done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
+}
+
+set_option() {
+  local flag="$1" value="$2"
+  local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
+  local fix="use ${flag} ${placeholder}"
+  if [[ -z "${value}" || "${value}" == --* ]]; then die 64 "${flag} needs a value" "${fix}"; fi
+  case "${placeholder}" in
+    *FILE | DIRECTORY) # made absolute, because the script changes its working directory
+      if [[ "${value}" != /* && "${value}" != '-' ]]; then value="${PWD%/}/${value}"; fi
+      ;;
+    *,*) # a list, which may also be given by repeating the flag
+      pattern='^[A-Za-z0-9._,-]+$'
+      if [[ "${placeholder}" == *=* ]]; then pattern='^([A-Za-z0-9._-]+=[A-Za-z0-9.:-]+(,|$))+$'; fi
+      value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
+      ;;
+    ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' fix="use ${flag} with a whole number from 1 to 9999" ;;
+    N) pattern='^[1-9][0-9]*$' ;;
+    *) ;;
+  esac
+  if [[ ! "${value}" =~ ${pattern} ]]; then
+    die 64 "invalid value for ${flag}: ${value}" "${fix}"
+  fi
+  OPTIONS["${flag}"]="${value}"
+}
+
+# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
+# == output.sh
+
+# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+print_line() {
+  local text="$1"
+  if has_session_dropped; then return 0; fi
+  printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
+} 2>/dev/null
+
+log() {
+  local text="$1"
+  printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
+} 2>/dev/null
+
+info() {
+  local text="$1"
+  local shown="${text}"
+  if [[ -n "${SUDO_USER:-}" ]]; then shown=$(add_sudo <<<"${text}") || shown="${text}"; fi
+  print_line "${shown}"
+  log "${text}"
+}
+
+debug() {
+  local text="$1"
+  if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
+  log "${text}"
+}
+
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
+inform_once() {
+  local text="$1"
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
+warn() {
+  local text="$1"
+  inform_once "WARNING: ${text}"
+}
+
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+
+add_to_summary() {
+  local text="$1"
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Tells recover.sh to prompt the operator for an option after this script has exited.
+request_prompt_for_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
+
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
+advise() {
+  local text="$1"
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
+}
+
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+die() {
+  local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+report_error() {
+  local problem="${1//$'\n'/ }" fix="$2"
+  info "ERROR: ${problem}"
+  info "Fix: ${fix}"
+  add_to_summary "Error: ${problem}"$'\n'"Remedy: ${fix//$'\n'/ }"
+  printf '%s\n' "${problem}" 2>/dev/null >>"${ERROR_FILE:-/dev/null}" || true
+  printf '%s\n' "${fix}" 2>/dev/null >>"${FIX_FILE:-/dev/null}" || true
+}
+
+# == processes.sh
+# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
+stop_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+}
+
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
+# == prompts.sh
+
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local question status=0
+  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  if [[ -n "${SHARED_SCRATCH:-}" ]]; then
+    exec {question}>"${SHARED_SCRATCH}/question"
+    echo "${BASHPID}" >&"${question}"
+    take_lock 10 "${question}" || return
+  fi
+  notify_heartbeat "question ${BASHPID}"
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  if [[ -n "${question:-}" ]]; then exec {question}>&-; fi
+  return "${status}"
+}
+
+# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
+# like an operator who is thinking, so only the operator can end that script.
+require_no_open_question() {
+  local file question
+  for file in /dev/shm/plan.*/question; do
+    if [[ ! -s "${file}" ]]; then continue; fi
+    exec {question}<"${file}"
+    if ! take_lock 0 "${question}"; then
+      die 75 'another recovery script on this machine is waiting for an answer' \
+        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+    fi
+    exec {question}<&-
+  done
+}
+
+is_answer_no() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
+# nothing if the operator types no.
+ask_for_secret() {
+  local request="$1" marker="$2"
+  local line
+  info "${request}:"
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
+    # A key file begins with comments, and a pasted join command with a sentence.
+    if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
+    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
+  done
+  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
+}
+
+# == sudo.sh
+
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+add_sudo() {
+  local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
+  commands+="|$(get_service_command_pattern)" || return
+  commands+='|chmod [0-7]|install -D |mv /|rm -r?f |tar -x|tee -'
+  if [[ -z "${SUDO_USER:-}" ]]; then
+    cat
+  else
+    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
+      -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
+  fi
+}
+
+# == swarm/sudo.sh
+
+# Prints a pattern for the commands that manage services, which need root.
+get_service_command_pattern() {
+  printf '%s\n' 'systemctl |docker (config|exec|info|kill|load|login|logs|network|node|pull|rmi|secret|service|stack|swarm|tag)\b'
+}
+
+# == terminal.sh
+# Notices that the operator's SSH session has dropped.
+#
+# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
+# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
+# for good once it has printed about 20 KB.
+# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
+# The log still gets every line.
+
+# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+find_terminal_relay() {
+  local pid="$$" own_terminal='' parent terminal
+  if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
+  while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
+    if ((terminal != ${own_terminal:=${terminal}})); then
+      export PLAN_TERMINAL_RELAY="${pid}"
+      return 0
+    fi
+    pid="${parent}"
+  done
+}
+
+has_session_dropped() {
+  local terminal
+  if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
+  ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
+}
+
+# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# process does not exist.
+read_process_status() {
+  local pid="$1" parent_variable="$2" terminal_variable="$3"
+  local line
+  read -r line <"/proc/${pid}/stat" && read -r _ "${parent_variable?}" _ _ "${terminal_variable?}" _ <<<"${line##*) }"
+} 2>/dev/null
+
+# == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
+# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
+
+# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
+# the only place that starts timeout.
+# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
+# runs in the background because bash handles Ctrl-C at once only during `wait`.
+with_timeout() {
+  local seconds="$1"
+  local tenths started ended status=0
+  if [[ "${seconds}" != *.* ]]; then seconds+='.0'; fi
+  tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
+  read -r started _ </proc/uptime
+  timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
+  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
+  # releases of uutils' timeout would leave the program running.
+  if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
+  wait "$!" || status=$?
+  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  if ((status == 125 || status == 137)); then
+    read -r ended _ </proc/uptime
+    if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
+  fi
+  if is_die_exit_status "${status}"; then status=63; fi # statuses 64 to 78 are reserved for `die`
+  return "${status}"
+}
+
+# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+wait_for_process() {
+  local seconds="$1" pid="$2"
+  with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+}
+
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+poll_until() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
+  local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
+      next_report=$((elapsed + 12))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
+# error that tells the operator what to do if waiting longer does not help.
+wait_for() {
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+die_suggesting_longer_wait() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Exits with a timeout error whose likely cause is known. Suggests the given fix first, and a longer wait second.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
+}
+
+# == tools.sh
+
+# Puts the tools that ship in the bundle first in PATH, after verifying their checksums, and sets BUNDLED_TOOLS_DIR.
+use_bundled_tools() {
+  local architecture expected folder
+  if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
+  architecture=$(uname -m)
+  architecture="${architecture/#x86_64/amd64}"
+  architecture="${architecture/#aarch64/arm64}"
+  expected=$(printf '%s\n' "${BUNDLED_TOOLS[@]}" | grep "  ${architecture}/") || expected=''
+
+  for folder in "${SELF%/*}"{,/..}; do
+    if [[ -z "${expected}" || ! -f "${folder}/SHA256SUMS" || ! -d "${folder}/tools/${architecture}" ]]; then
+      continue
+    fi
+    BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
+    require_bundled_tool_checksums "${folder}/tools" "${architecture}" "${expected}"
+    PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
+    debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
+    return
+  done
+  info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+require_bundled_tool_checksums() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  if files=$(describe_file '%p %D %i %s %C@' "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
+  debug 'Verifying the bundled tools'
+  found=$(cd -- "${folder}" && get_output_allowing_failure '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
+}
+
+require_executable_tools() {
+  local directory="$1"
+  local unusable name error status
+  unusable=$(find "${directory}" ! -executable)
+  if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
+    die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
+      'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
+  fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
+}
+
+# Requires that the programs that the script calls are installed.
+require_commands() {
+  local name
+  for name in "$@"; do
+    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+  done
+}
+
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+require_version() {
+  local minimum="$1" name="$2"
+  local version
+  version=$(get_tool_version "${@:2}")
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+  fi
+}
+
+get_tool_version() {
+  local text
+  text=$("$@" 2>/dev/null) || text=''
+  if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
+}
+
+# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+require_base_tools() {
+  require_version 1.6 jq --version
+  require_version 1.1 openssl version
+  if ! has_support_for_options find / -maxdepth 0 -printf ''; then
+    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+  fi
+}
+
+has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
+require_no_busybox() {
+  local busybox name path
+  local -a applets=()
+  busybox=$(type -P 'busybox') || return 0
+  for name in 'date' 'find' 'flock' 'grep' 'gzip' 'realpath' 'sha256sum' 'stat' 'timeout'; do
+    if path=$(type -P "${name}") && [[ "${path}" -ef "${busybox}" ]]; then applets+=("${name}"); fi
+  done
+  if ((${#applets[@]} > 0)); then
+    die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
+      'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
+  fi
+}
+
+# ---- runtime: the same in every script that can make a change
+
+main() {
+  begin_run "$@"
+  if [[ -n "${OPTIONS[--changes]:-}" ]]; then
+    show_planned_changes ''
+    exit 0
+  fi
+  preflight
+  assess_planned_effects
+  if is_dry_run; then
+    show_steps
+    exit 3
+  fi
+  if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
+  move_log_to_disk "$*"
+  record_new_addresses
+  apply
+  if is_step_of_another_script; then return 0; fi
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  advise "Done. Next: ${NEXT}"
+}
+
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+step() {
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
+  shift
+  print_review_section_title # the last step may have started another script
+  record_event step title="${title}"
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
+  if is_dry_run; then
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+  else
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
+    "$@"
+  fi
+}
+
+# The dry run of a step of another script only adds its own steps to that script's list.
+show_steps() {
+  if is_step_of_another_script; then
+    apply
+    return
+  fi
+  print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
+  apply
+  if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+}
+
+print_title() {
+  local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  print_review_section_title
+  if ! is_dry_run; then
+    info "${title}"
+  elif ! is_step_of_another_script; then
+    info "${title}: dry run"
+  fi
+}
+
+# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
+  local last
+  if ! is_run_by_recover_sh; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || has_operator_confirmed_script; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
+move_log_to_disk() {
+  local given_options="$1"
+  local queue="${EVENT_QUEUE}" login=''
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    lock_and_enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  EVENT_QUEUE=''
+  { read -r login </proc/self/loginuid || true; } 2>/dev/null
+  record_event start recovery="${RUN_DIR##*/}" arguments="${given_options}" user="${SUDO_USER:-root}" login="${login}"
+  cat -- "${SHARED_SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+  if [[ -s "${queue}" ]]; then record_events "$(<"${queue}")"; fi
+  flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
+}
+
+end_run() {
+  local status="$1"
+  local changes errors
+  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
+  record_event end status="${status}" changes="${#changes}"
+}
+
+# Reads the command line, sets up the scratch directory and the signal handlers, and locks the data directory.
+begin_run() {
+  parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
+  printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
+  COMMAND_LINE="${COMMAND_LINE# }"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
+
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
+  SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
+  # shellcheck disable=SC2034  # the check records no events
+  LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  : >"${ERROR_FILE}"
+  : >"${CHANGE_TALLY}"
+  trap 'clean_up "$?"' EXIT
+  trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
+  trap 'report_interrupt 130' INT
+  trap 'report_interrupt 143' TERM
+  trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
+
+  find_terminal_relay
+  start_heartbeat
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  require_no_busybox
+  if declare -F select_hosts >/dev/null; then select_hosts; fi
+  LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
+  print_title
+  require_commands flock
+  lock_and_enter_data_dir
+  use_bundled_tools
+  load_new_addresses .
+}
+
+# Logs and runs a command that changes something. Its output is shown only if it fails.
+run() {
+  local running_command # the ERR trap prints this if the command fails
+  printf -v running_command '%q ' "$@"
+  log_change "${running_command% }"
+  "$@" >"${SCRATCH}/output" 2>&1
+}
+
+# Reports a command that failed unexpectedly.
+report_failed_command() {
+  local status="$1" line="$2" failed_command="$3"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
+  if is_die_exit_status "${status}"; then exit "${status}"; fi
+  if is_run_by_recover_sh; then retry='run recover.sh again'; fi
+  if [[ -n "${failed_command}" ]]; then
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
+    if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  fi
+  report_failed_read "${status}" "${line}"
+}
+
+report_interrupt() {
+  local status="$1"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  exit "${status}"
+}
+
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+clean_up() {
+  local status="$1"
+  local hook
+  trap - ERR
+  trap '' TERM # a second signal would interrupt the cleanup
+  set +e
+  if ((status == 70)); then status=1; fi # die exits with 70 in place of 1
+  stop_jobs
+  for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in "${SHARED_SCRATCH}"/exit-hook.*; do # hooks that subshells have registered
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
+  stop_heartbeat
+  end_run "${status}"
+  rm -rf -- "${SHARED_SCRATCH:?}"
+  exit "${status}"
+} 2>/dev/null
+
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+lock_and_enter_data_dir() {
+  local directory
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
+  LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
+  if ! take_lock 10 "${LOCK_FD}"; then
+    require_no_open_question
+    die 75 'another recovery script, or a tool that it started, is running on this machine' \
+      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+  fi
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    directory="${SHARED_SCRATCH}/empty"
+  fi
+  cd -P -- "${directory}"
+}
+
+set -Eeuo pipefail
+shopt -s inherit_errexit || exit 69 # needs bash 4.4
+umask 077
+exec 3>&1
+SELF=$(readlink -f -- "$0")
+RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
+TARGET=''             # the host that the script acts on, unless that is its own
+EXIT_HOOKS=()         # functions that are called with the exit status
+declare -A OPTIONS=() # the command line, by flag
+main "$@"

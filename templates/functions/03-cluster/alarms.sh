@@ -1,0 +1,24 @@
+# etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
+# names none if etcd cannot tell which member is wrong.
+
+# Prints the ID of a server's etcd member as an alarm spells it.
+get_decimal_member_id() {
+  local host="$1"
+  local id
+  id=$(get_members | awk -v name="${host}" '$4 == name "" { print $1 }')
+  [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
+}
+
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. An empty ID stands
+# for a member that is not known.
+may_be_corrupt() {
+  local member="$1" alarms="$2"
+  local alarm
+  while IFS= read -r alarm; do
+    if [[ "${alarm}" != *CORRUPT* ]]; then continue; fi
+    if [[ -z "${member}" || ! "${alarm}" =~ memberID:([1-9][0-9]*) || "${BASH_REMATCH[1]}" == "${member}" ]]; then
+      return 0
+    fi
+  done <<<"${alarms}"
+  return 1
+}

@@ -1,0 +1,56 @@
+# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Sets RUN_DIR and RECOVERY_ID.
+continue_current_recovery() {
+  local current
+  select_current_recovery_dir
+  current=$(get_current_recovery_dir plan-recovery)
+  if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
+    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+  elif is_recovery_abandoned; then
+    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
+    die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_recovery_number
+}
+
+record_applied_plan() {
+  local original digest uptime
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  run write_file "${RUN_DIR}/prepare.${HOST}.done" <<<"${RESTORE[checksum]} ${uptime} ${digest}"
+  # If an earlier release has left its own record, that no longer describes this host.
+  if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
+}
+
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# shellcheck disable=SC2034  # no script reads all of these
+load_record_of_phase_1() {
+  APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
+  if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
+  read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
+}
+
+# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
+exit_if_phase_done() {
+  if has_started_restored_cluster; then exit_already_done; fi
+  exit_if_done
+}
+
+# Requires that the previous script has finished, and that the restored data is still in place.
+require_previous_phase() {
+  local job="$1" script="$2"
+  if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
+  if ! is_original_etcd_moved_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with rollback.sh, then run ${PREPARE_SCRIPT} again"
+  fi
+}

@@ -1,0 +1,16 @@
+# Requires that one of phases 1 to 4 has started this script, for a step of its plan. Sets RUN_DIR, and in phase 1, which
+# has not stored its plan yet, loads that plan.
+require_calling_phase() {
+  if [[ -z "${PLAN_SCRATCH}" ]] || ! is_one_of "${OPTIONS[--step]:-}" "$@"; then
+    die 64 'phases 1 to 4 start this script when their plan needs it' 'run bash recover.sh'
+  fi
+  select_current_recovery_dir
+  if [[ ! -e "${SCRATCH}/restore-plan.json" ]]; then return 0; fi
+  load_restore_plan "${SCRATCH}/restore-plan.json" 'run bash recover.sh again'
+  RUN_DIR="plan-recovery/${RESTORE[recovery]}"
+}
+
+is_step() {
+  local step="$1"
+  [[ "${OPTIONS[--step]}" == "${step}" ]]
+}

@@ -1,0 +1,80 @@
+# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+
+# Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
+load_restore_plan() {
+  local file="$1" fix="$2"
+  local fields checksum name value
+  declare -gA RESTORE=()
+  if [[ ! -f "${file}" ]]; then die 78 "the restore plan ${file} does not exist" "${fix}"; fi
+  fields=$(get_output_allowing_failure '^[25] .*(jq: error|parse error)' jq_read_restore_plan -nrcS "${file}")
+  checksum=$(sha256sum <<<"${fields%%$'\n'*}")
+  while read -r name value; do RESTORE["${name:-none}"]="${value}"; done <<<"${fields#*$'\n'}"
+  if [[ "${RESTORE[format]:-} ${RESTORE[checksum]:-}" != "restore-plan/1 ${checksum%% *}" ]]; then
+    die 78 "${file} is damaged, has been edited, or is not a restore plan" "${fix}"
+  elif [[ "${RESTORE[recoveryHost]}" != "${HOST}" ]]; then
+    die 78 "${file} is a plan for ${RESTORE[recoveryHost]}, not ${HOST}" "${fix}"
+  elif [[ "${RESTORE[bundle]}" != "${PLAN}" ]]; then
+    die 78 "${file} was made with another bundle" "use that bundle, or ${fix}"
+  fi
+}
+
+# Requires that --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
+require_place_for_plan() {
+  local file="${OPTIONS['--save-plan']:-}"
+  if [[ -z "${file}" ]]; then
+    return 0
+  elif [[ ! -e "${file}" ]]; then
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
+  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '^ *"format": "restore-plan/1",' -- "${file}"; }; then
+    die 64 "${file} exists, and is not a restore plan" 'name another file'
+  fi
+}
+
+save_restore_plan() {
+  local plan="$1"
+  cat -- "${plan}" >"${OPTIONS['--save-plan']}"
+}
+
+is_planned() {
+  local step="$1"
+  is_listed "${step}" "${RESTORE[steps]}"
+}
+
+# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
+# uptime. `event` is what happened at that uptime.
+require_unexpired_plan() {
+  local event="$1" since="$2" fix="$3"
+  local uptime
+  uptime=$(get_uptime)
+  if [[ "${RESTORE[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 "this machine has rebooted since ${event}" "${fix}"
+  elif ((uptime - since >= 3600)); then
+    die 78 "the restore plan has expired: ${event} ran more than an hour ago" "${fix}"
+  fi
+}
+
+# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+read_stored_plan() {
+  local filter="$1"
+  if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
+  jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
+}
+
+# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
+# plan, and recorded that in the file `current`.
+is_restored_data_current() {
+  local rule
+  rule=$(read_stored_plan .promotion.rule) || abort
+  [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
+}
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
+# Prints the addresses that differ from the inventory's, in the form of --moved.
+describe_addresses() {
+  local host moves=''
+  for host in "${HOSTS[@]}"; do
+    if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
+  done
+  echo "${moves}"
+}

@@ -1,0 +1,116 @@
+# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
+# changes a decision: only a new check does that.
+
+# Requires that phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
+# still stopped, that the original data is unchanged, and that nobody else is recovering. Loads the plan.
+require_plan_in_force() {
+  local addresses original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  load_record_of_phase_1
+  load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
+  if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
+  require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
+  addresses=$(describe_addresses)
+  if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
+    die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+  fi
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${digest}" != "${ORIGINAL_DIGEST}" ]]; then die 78 "the data in ${original} has changed since phase 1" "${fix}"; fi
+  require_movable_etcd_data
+  require_no_concurrent_recovery
+}
+
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+require_no_concurrent_recovery() {
+  local host
+  for host in ${RESTORE[survivors]:-}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|stopped' probe_surviving_server "${host}"; then
+      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_surviving_server() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+}
+
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this check, because a fenced host may have come back.
+# A phase that does not expose the restored data to other hosts waits only 0.3 s for a connection, because databases are
+# down meanwhile. That is too short for TCP to retransmit a lost packet, so the others wait the default time.
+require_no_other_cluster() {
+  local seconds="${1:-}" revision
+  survey_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_leader_elsewhere "${RESTORE[currentRevision]:-}"; fi
+  require_no_leader
+  require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
+  if has_started_restored_cluster; then return 0; fi
+  revision=$(<"${RUN_DIR}/revision")
+  require_highest_revision "${revision}"
+  if has_seen_leader_elsewhere; then
+    die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+}
+
+# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
+# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
+# is making a plan that is meant to be applied.
+record_leader_elsewhere() {
+  local revision="$1"
+  if [[ -z "${revision}" ]]; then return 0; fi
+  if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
+  run mkdir -p -- plan-recovery
+  run write_file plan-recovery/leader-seen <<<"${revision}"
+}
+
+# Succeeds if the plan takes this host's data for current, although a leader was seen while it was at that revision.
+has_seen_leader_elsewhere() {
+  [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
+    && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
+}
+
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
+# may have restored quorum.
+require_no_new_leader() {
+  local has_leader
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'yes' ]]; then
+    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  fi
+}
+
+# Exits unless a new check has found the same facts as the one that made the plan. Both arguments are files with plans.
+require_same_facts() {
+  local old_plan="$1" new_plan="$2"
+  local change
+  change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
+  if [[ -n "${change}" ]]; then stop_for_new_check "${change}"; fi
+}
+
+# Ends phase 1 because its plan is out of date. An interactive recover.sh then makes a new plan, and asks again.
+stop_for_new_check() {
+  local change="$1" fix='run this script again'
+  if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. It keeps the work done so far'; fi
+  die 75 "this has changed since the check: ${change}" "${fix}"
+}

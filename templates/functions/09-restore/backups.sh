@@ -1,0 +1,45 @@
+# Compares this host's data with its backups. `backups` has a line from list_backups for each, highest revision first.
+
+# Refuses to restore a revision if a backup on this host has a higher one, as after a disk was restored from an image.
+# The backup is not chosen automatically, because it could also come from a recovery that was rolled back.
+require_no_newer_backup() {
+  local restored="$1" backups="$2"
+  local revision created path age
+  while IFS=$'\t' read -r revision created path; do
+    if [[ "${revision}" == 'unknown' ]]; then
+      warn "could not read the revision of ${path}, so that backup is not considered"
+    elif [[ -n "${path}" ]] && ((revision > restored)); then
+      age=$(get_age "${created}")
+      info "To give up the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+      die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
+        "restore the backup: bash recover.sh --from ${path@Q}"
+    fi
+  done <<<"${backups}"
+}
+
+# Exits because this host's etcd data cannot be used, and offers the best of the alternatives. `file_revision` is that of
+# its database file, if the file is intact.
+die_offering_backups() {
+  local problem="$1" backups="$2" file_revision="$3"
+  local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
+  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
+  # any backup.
+  if [[ -n "${file_revision}" ]]; then
+    info "Database file: revision ${file_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((file_revision >= revision)); then best="${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then best="${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
+}

@@ -1,0 +1,21 @@
+# Installs the credentials from the opened backup. Installed credentials that differ are set aside first.
+install_credentials() {
+  local name archived installed
+  record_machine_id
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then create_marker_file new-machine; fi
+  for name in certificates generated.config.json; do
+    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
+    installed=''
+    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
+    if [[ "${installed}" == "${archived}" ]]; then continue; fi
+    set_aside "${name}"
+    # Change: write ${name} (from the backup)
+    copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
+  done
+  install_archived_files
+}
+
+get_checksums() {
+  local path="$1"
+  find "${path}" -type f -exec sha256sum -- '{}' + | sort
+}

@@ -1,0 +1,69 @@
+# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
+# files `revision` and `source` next to it record its revision and where it came from.
+prepare_snapshot() {
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=0 report backups
+  EXIT_HOOKS+=(remove_working_copies)
+  remove_working_copies
+  run mkdir -p -- "${RUN_DIR}"
+  if is_planned save-snapshot; then
+    # When: no backup is restored
+    snapshot_local_etcd_data "${candidate}"
+    report=$(get_snapshot_status "${candidate}")
+    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_of_unusable_data "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
+  fi
+  # If the plan has both steps, the check could not tell for certain which is newer, and the higher revision wins.
+  if is_planned take-backup && ((BACKUP_REVISION > revision)); then
+    run_rare_step from-backup take-backup
+    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
+  fi
+  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
+  # the same script need not verify the checksum again.
+  # shellcheck disable=SC2034  # not every script restores
+  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
+  require_highest_revision "${revision}"
+  if is_planned save-snapshot; then
+    backups=$(list_backups_in_plan)
+    if [[ -z "${RESTORE[--from]:-}" ]]; then require_no_newer_backup "${revision}" "${backups}"; fi
+    report_possible_etcd_data_loss "${revision}"
+  fi
+
+  # The snapshot is about to be replaced, so delete the restored data and the progress of any earlier attempt.
+  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
+  run write_file "${RUN_DIR}/revision" <<<"${revision}"
+  if [[ "${origin}" != "${DATA_DIR}/etcd" ]]; then
+    run write_file "${RUN_DIR}/source-member" <<<"${RESTORE[backupMember]:-}"
+  fi
+  run write_file "${RUN_DIR}/source" <<<"${origin}"
+}
+
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
+
+list_backups_in_plan() {
+  jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
+}
+
+# Exits because etcd cannot use this host's data, and offers the backups that the check has found.
+# Rarely: this host's data cannot be used
+die_of_unusable_data() {
+  local problem="$1"
+  local backups
+  backups=$(list_backups_in_plan)
+  die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
+}
+
+# Refuses a restored backup that contains a CORRUPT alarm about the member from which it was taken. Only a running etcd
+# can list the alarms, so phase 3 makes this check. A bare snapshot, or an archive of an earlier release, does not say
+# which member that was, so any such alarm counts.
+require_restored_backup_not_corrupt() {
+  local alarms="$1"
+  local source member=''
+  source=$(<"${RUN_DIR}/source")
+  if [[ "${source}" == "${DATA_DIR}/etcd" ]]; then return 0; fi # phase 1 has checked this host's own data
+  if [[ -e "${RUN_DIR}/source-member" ]]; then member=$(<"${RUN_DIR}/source-member"); fi
+  if may_be_corrupt "${member}" "${alarms}"; then
+    die 78 "${source} contains a CORRUPT alarm that may be about its own data" \
+      "roll back with rollback.sh, then recover from a server's own data, or from a backup that was taken before the alarm"
+  fi
+}

@@ -1,0 +1,19 @@
+# If the instances of a held node have diverged, each has commits that the others lack, and only the operator can decide
+# which history goes on. These functions show what each choice would keep.
+
+report_diverged_instances() {
+  local verdict="$1"
+  local scope pairs pair first second next_xid sql forks='' control_host line
+  scope=$(jq -r .scope <<<"${verdict}")
+  pairs=$(jq -r '.answered[] as $a | .answered[] | select(.id > $a.id)
+    | "\($a.id),\(.id),\([$a.state.next_xid, .state.next_xid] | min)"' <<<"${verdict}")
+  for pair in ${pairs}; do
+    IFS=, read -r first second next_xid <<<"${pair}"
+    sql=$(sql_list_commits until="${next_xid}")
+    forks+=$(ask_instances 60 "${scope%%:*}" postgres "${first} ${second}" commits "${sql}" | jq_compare_commits -c)
+  done
+  add_to_summary "Diverged: ${scope}"
+  control_host=$(get_host_that_can_restart_instance '')
+  jq_describe_choice -nr --arg control_host "${control_host}" <<<"${verdict} ${forks}" \
+    | while IFS= read -r line; do info "${line}"; done
+}

@@ -1,0 +1,25 @@
+-- Lists this instance's commits, so that compare-commits.jq can find where the histories of two instances have forked.
+-- `until` is the next transaction id of the instance that has used fewer of them, so both list the same range.
+--   shared_range   {XID: [TIME, IS_OWN]} for the 100,000 ids below `until`. TIME is null for a commit that has no
+--                  timestamp, as happens to some of Spock's own commits in WAL replay
+--   later          how many commits it has from `until` on, which the other instance cannot have. At most two million
+--                  ids are read, and `is_complete` says whether that was all of them
+-- A commit is not the instance's own if Spock has applied it from another node, which then has it too. Subtransactions
+-- have ids of their own but the time of their commit, so commits are counted by their distinct times.
+WITH bounds AS (
+    SELECT :'until'::bigint AS until, pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next),
+  commits AS (
+    SELECT id, id >= until AS is_later, extract(epoch FROM c.timestamp)::text AS time,
+      coalesce(c.roident = 0 OR c.roident IN (SELECT roident FROM pg_replication_origin WHERE roname LIKE 'pg\_%'),
+        true) AS is_own
+    FROM bounds, generate_series(greatest(until - 100000, 3), least(next, until + 2000000) - 1) AS id,
+      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
+    WHERE id % 4294967296 >= 3
+      AND (c.timestamp IS NOT NULL OR coalesce(pg_xact_status(id::text::xid8), 'committed') = 'committed'))
+SELECT jsonb_build_object(
+  'shared_range', coalesce(jsonb_object_agg(id, jsonb_build_array(time, is_own)) FILTER (WHERE NOT is_later), '{}'),
+  'later', jsonb_build_object(
+    'own', count(DISTINCT time) FILTER (WHERE is_later AND is_own),
+    'received', count(DISTINCT time) FILTER (WHERE is_later AND NOT is_own),
+    'is_complete', (SELECT next <= until + 2000000 FROM bounds)))
+FROM commits

@@ -1,0 +1,32 @@
+# Decides whether the instances whose data is missing on this host may be dropped.
+#
+# Problem: a disk that is only unmounted, as after a power cut, looks the same as one that is lost. This host has
+# survived, so that disk may have commits that no other node has.
+# Rule: such instances are dropped only if this recovery began on a new machine, or if --data-lost names their database.
+
+# Exits if only some of this host's instances of a database have lost their data. Removing a host from a database drops
+# all of its instances there, which would include the intact ones.
+require_all_instances_lost() {
+  local database="$1" lost="$2"
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local intact
+  intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
+    '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
+  if [[ -n "${intact}" ]]; then
+    die 78 "the data of ${lost} is missing on ${HOST}, but the data of ${intact} is still there" \
+      'mount the missing disk, then run this script again'
+  fi
+}
+
+# Exits unless this host is known to have lost its data of these databases for good. A new machine counts as new only
+# until its recovery has finished, because it has instances of its own by then.
+require_data_lost_for_good() {
+  local database unconfirmed=''
+  if has_marker_file new-machine && ! is_recovery_in_state finished; then return 0; fi
+  for database in "$@"; do
+    if ! is_listed "${database}" "${OPTIONS['--data-lost']:-}"; then unconfirmed+="${unconfirmed:+,}${database}"; fi
+  done
+  if [[ -z "${unconfirmed}" ]]; then return 0; fi
+  die 78 "the data of ${unconfirmed//,/, } is missing on ${HOST}, and its disk may only be unmounted" \
+    "mount it, and run this script again. Only if that data is lost for good, add --data-lost ${unconfirmed}"
+}

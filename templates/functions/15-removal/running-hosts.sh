@@ -1,0 +1,83 @@
+# Keeps a host that has come back from losing its database instances.
+#
+# Problem: the recovery keeps the Control Plane of a lost host stopped, so the API lists that host as down even after it
+# has booted with its disk. Its Postgres may then be running, with commits that no other node has.
+# Rule: if the host's old machine is seen running, its instances are dropped only after the operator has confirmed that
+# fact, at the prompt or with --remove-running.
+# Reason: --replace says that the disk is lost, and the evidence contradicts that. A machine that merely answers at the
+# host's address does not contradict it, because the replacement may already be there.
+
+# Requires that the old machine of a host is not running, if that host is to lose database instances.
+# At a terminal, the confirmation prompt shows the same fact instead: see report_lost_hosts_still_up.
+require_old_machines_off() {
+  local hosts="$1"
+  local signs host sign
+  if can_prompt_operator; then return 0; fi
+  signs=$(query_each_in_parallel "${hosts//,/ }" describe_unconfirmed_running_host) || return
+  if [[ -z "${signs}" ]]; then return 0; fi
+  read -r host sign <<<"${signs}"
+  die 78 "${host} is NOT OFF: ${sign}, so it may still have its database instances" \
+    "if it has its disk, run bash recover.sh there, and do not name it for removal. Only to drop its instances anyway, add --remove-running ${host}"
+}
+
+# An inventory with `rejoin: guide` has chosen to remove the servers that return after a loss of quorum, so they are
+# expected to be running.
+describe_unconfirmed_running_host() {
+  local host="$1"
+  local instances sign
+  if is_listed "${host}" "${OPTIONS['--remove-running']:-}"; then return 0; fi
+  if [[ -z "${OPTIONS['--quorum-intact']:-}" ]] && is_listed "${host}" "${REJOINING_HOSTS}"; then return 0; fi
+  instances=$(list_instances_on_host "${host}") || return
+  if [[ -z "${instances}" ]]; then return 0; fi
+  sign=$(describe_running_old_machine "${host}") || return
+  if [[ -n "${sign}" ]]; then echo "${host} ${sign}"; fi
+}
+
+# Prints DATABASE INSTANCE for each instance that the API lists on a host.
+list_instances_on_host() {
+  local host="$1"
+  local database
+  for database in "${DATABASES[@]}"; do
+    jq -r --arg host "${host}" '"\(.id) \(.instances[]? | select(.host_id == $host).id)"' \
+      "${SHARED_SCRATCH}/databases/${database}/database.json" || return
+  done
+}
+
+# Warns about each host that is to be removed although a machine answers at its address.
+report_lost_hosts_still_up() {
+  local hosts="$1"
+  local signs host kind sign
+  signs=$(query_each_in_parallel "${hosts//,/ }" describe_lost_host_if_up) || return
+  while read -r host kind sign; do
+    if [[ -z "${sign}" ]]; then continue; fi
+    warn "${host} is NOT OFF: ${sign}. If it has its disk, run bash recover.sh there instead of removing it"
+    announce_planned_effect "${host}" "not-off:${kind}" "is NOT OFF: ${sign}"
+  done <<<"${signs}"
+}
+
+describe_lost_host_if_up() {
+  local host="$1"
+  if is_registered "${host}"; then printf '%s ' "${host}" && find_evidence_host_is_up "${host}"; fi
+}
+
+find_evidence_host_is_up() {
+  local host="$1"
+  local sign address url
+  sign=$(describe_running_old_machine "${host}") || return
+  if [[ -n "${sign}" ]]; then echo "old-machine ${sign}" && return; fi
+  for address in ${ADDRESSES_OF["${host}"]:-} ${FORMER_ADDRESS_OF["${host}"]:-}; do
+    url=$(get_url_with_address "${API_URL_OF["${host}"]}" "${address}") || return
+    if is_machine_answering "${url}"; then
+      echo "some-machine a machine answers at ${address}, either the old one or its replacement"
+      return
+    fi
+  done
+}
+
+# Checks again that the hosts are down, immediately before an irreversible request. Comparing rows and updating
+# databases can take minutes, during which a machine may have booted.
+require_hosts_still_down() {
+  local hosts="$1"
+  require_hosts_down "${hosts}" || return
+  if has_operator_confirmed_script; then report_lost_hosts_still_up "${hosts}"; fi
+}

@@ -1,0 +1,72 @@
+# A database that needs a repair or is at risk keeps recover.sh from exiting with 0, until the operator corrects or
+# accepts what was found. An acceptance covers only the findings that were shown with its ID. It ends with the finding
+# or with the recovery, so the same finding counts again if it comes back.
+
+# Marks the accepted findings in REPORTS, and gives each database with other findings the ID that would accept them.
+# `mode` is `apply` if the reports' repair notes have been saved, and otherwise `preview`.
+mark_accepted_findings() {
+  local mode="$1"
+  local databases database report others id ids=''
+  # On another host, the operator could not use the ID, because recover.sh cannot query that host's databases.
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
+  databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
+  for database in ${databases}; do
+    report=$(identify_findings "${database}" "${mode}")
+    id=$(get_acceptance_id "${database}" "${report}")
+    ids+=" ${id}"
+    report=$(jq_mark_accepted -c --arg id "${id}" --arg given "${OPTIONS[--accept]:-}" <<<"${report}")
+    others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
+    REPORTS="${others:+${others}$'\n'}${report}"
+  done
+  warn_of_unknown_acceptance_ids "${ids}"
+}
+
+identify_findings() {
+  local database="$1" mode="$2"
+  local notes=''
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then
+    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
+  fi
+  jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
+}
+
+# Prints the ID that accepts the findings of a report which have not been accepted yet, or nothing if there are none.
+get_acceptance_id() {
+  local database="$1" report="$2"
+  local unaccepted
+  unaccepted=$(jq -r '([.findings[].identity | values] - [.accepted_findings[]?] | unique)[]' <<<"${report}") || return
+  if [[ -z "${unaccepted}" ]]; then return 0; fi
+  get_approval_id "${database}" "${RECOVERY_ID} ${unaccepted}" || die_etcd_unreadable
+}
+
+save_changed_acceptances() {
+  local changed report
+  changed=$(jq -c 'select(any(.actions[]; . == "accept"))' <<<"${REPORTS}")
+  while IFS= read -r report && [[ -n "${report}" ]]; do
+    # Rarely: --accept is given, or an accepted finding is gone
+    save_acceptance "${report}" </dev/null
+  done <<<"${changed}"
+}
+
+save_acceptance() {
+  local report="$1"
+  local fields database ids record findings finding
+  fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
+    '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: .accepted_findings})"' <<<"${report}")
+  read -r database ids record <<<"${fields}"
+  mark_approval_ids_used "${database}" "${ids}"
+  # Change: etcdctl put plan-recovery/accepted/<database>
+  run etcdctl_timed put "plan-recovery/accepted/${database}" <<<"${record}"
+  if [[ "${ids}" == '[]' ]]; then return 0; fi
+  findings=$(jq -r '.findings[] | select(.is_accepted).text' <<<"${report}")
+  while IFS= read -r finding; do log "The operator has accepted in database ${database}: ${finding}"; done <<<"${findings}"
+}
+
+warn_of_unknown_acceptance_ids() {
+  local ids="$1" given="${OPTIONS[--accept]:-}"
+  local id
+  for id in ${given//,/ }; do
+    if is_listed "${id}" "${ids}"; then continue; fi
+    warn "--accept ${id} accepts nothing, because that ID has been used, or the findings have changed since it was shown"
+  done
+}

@@ -1,0 +1,12 @@
+# Restarts this host's Control Plane. It is killed, because a graceful stop refuses connections for nearly as long as
+# Patroni retries them. systemd then starts it again by itself, even if this script is interrupted.
+restart_own_control_plane() {
+  require_healthy_voters
+  # Change: systemctl kill --signal=KILL ${SERVICE} (etcd is crash-safe)
+  run systemctl kill --signal=KILL "${SERVICE}"
+  # Change: systemctl restart ${SERVICE}
+  run systemctl restart "${SERVICE}"
+  wait_for_service "${SERVICE}" "${DEADLINE_API}" "the API of ${HOST}" serving probe_api "${API_URL}"
+  wait_for_healthy_hosts "${HOST}"
+  create_marker_file "restarted.${HOST}"
+}

@@ -1,0 +1,47 @@
+# A new node stays closed to clients until it has been completed and verified. If that keeps failing, the operator can
+# name the node with --open-node, and it opens as it is. No other option opens a node. The checks that were left out
+# are still owed, so the node is not recorded as complete, and the next verification compares all of its rows.
+
+# Succeeds if --open-node names each of these nodes. A database's new nodes are checked and opened together, so one that
+# is not named keeps the checks in force for all. is_unchecked in addition-facts.jq applies the same test.
+should_open_unchecked() {
+  local database="$1" nodes="$2"
+  local named node
+  named=$(get_node_from_option --open-node "${database}") || abort
+  for node in ${nodes}; do is_listed "${node}" "${named}" || return; done
+  [[ -n "${nodes}" ]]
+}
+
+# Prints the option that opens these nodes as they are, for an error message.
+get_open_node_option() {
+  local database="$1" nodes="$2"
+  echo "--open-node ${database}=${nodes//$'\n'/,${database}=}"
+}
+
+# Makes sure that nodes which were never completed do not count as complete from now on.
+record_unchecked_nodes() {
+  local database="$1" nodes="$2"
+  local verdict node state
+  verdict=$(get_comparison_result "${database}" | jq_request_total_comparison -c --arg nodes "${nodes}")
+  save_comparison_result "${database}" "${verdict}"
+  get_database "${database}" >"${SCRATCH}/completion.json" || die_database_unreadable "${database}"
+  for node in ${nodes}; do
+    if state=$(probe_initial_sync "${database}" "${node}") && [[ "${state}" =~ ^(ready|copying) ]]; then
+      mark_node_as_rebuilt "${database}" "${node}" '.*'
+    else
+      warn "could not query ${database}:${node}. Check its replication sets, sequences and materialized views yourself"
+    fi
+  done
+}
+
+# Adds to the confirmation prompt that --open-node applies to a node that is restored from its backups. For a copied
+# node, jq_list_addition_consequences does that.
+announce_unchecked_restored_node() {
+  local database="$1"
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local node
+  node=$(jq -r '.spec.nodes[0].name' "${directory}/creation.json")
+  if ! should_open_unchecked "${database}" "${node}"; then return 0; fi
+  announce_planned_effect "${database}:${node}" opened-unchecked 'is OPENED to clients UNCHECKED, without its replication sets and sequences'
+  add_irreversible_effect "opening ${database}:${node} unchecked"
+}

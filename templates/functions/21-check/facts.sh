@@ -1,0 +1,161 @@
+# Collects the facts from which the restore plan follows. The preflight checks have already observed most of them.
+
+# Prints the facts as JSON. The first argument says whether phase 3 invalidates old auth tokens: never, always or
+# if-needed. The others are further objects, with the facts about the orchestrator.
+describe_facts() {
+  local token_window="$1" extras=("${@:2}")
+  local hosts uptime now progress addresses options decisions backup earlier databases
+  local digest='' is_new='true' leader_seen=''
+  hosts=$(describe_hosts)
+  uptime=$(get_uptime)
+  progress=$(describe_progress)
+  addresses=$(describe_addresses)
+  # A running member may write to its files without changing a key, so its revision identifies its data instead.
+  if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
+  options=$(list_decisive_options)
+  decisions=$(get_lost_host_decisions)
+  backup=$(describe_backup)
+  earlier=$(describe_earlier_attempt)
+  databases=$(describe_databases)
+  now=$(date +%s)
+  if has_generated_config . && ! has_marker_file new-machine; then is_new='false'; fi
+  if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
+  printf '%s\n' "${backup}" "${earlier}" "${databases}" "${extras[@]}" | jq_collect_facts -sc \
+    --arg host "${HOST}" --arg bundle "${PLAN}" --arg recovery "${RUN_DIR##*/}" --arg progress "${progress}" \
+    --arg boot "$(</proc/sys/kernel/random/boot_id)" --argjson uptime "${uptime}" --argjson time "${now}" \
+    --arg hosts "${hosts}" --arg addresses "${addresses}" --arg destroyed "${DESTROYED_HOSTS}" \
+    --arg source "${SOURCE}" --arg digest "${digest%% *}" --arg file_revision "${FILE_REVISION}" \
+    --arg backups "${LOCAL_BACKUPS}" --argjson is_new "${is_new}" --arg leader_seen "${leader_seen}" \
+    --arg options "${options}" --arg decisions "${decisions}" --arg token_window "${token_window}"
+}
+
+# Prints how far the recoveries on this host have come.
+describe_progress() {
+  local current state
+  current=$(get_current_recovery_dir plan-recovery)
+  state=$(get_recovery_state "${RUN_DIR}")
+  echo "${state}${current:+ ${current##*/}}"
+}
+
+# Prints a line for each host: `client` and the result of describe_client, or `server` and what the survey has found,
+# with any of these marks:
+#   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
+#   moving    its address has changed in this run, so its old machine may still be running at the former address
+#   moved     this host has a new address, or the inventory has one that this host's files may lack
+describe_hosts() {
+  local host state marks service_state
+  for host in "${SERVERS[@]}"; do
+    state="${STATE_OF["${host}"]}" marks='' service_state=''
+    if [[ "${host}" == "${HOST}" ]]; then
+      state="${OWN_STATE}"
+      if has_own_address_changed; then marks+=' moved'; fi
+    elif [[ "${state}" == 'unreachable' ]] && has_marker_file id; then
+      service_state=$(probe_remote_service "${host}")
+    fi
+    if [[ "${service_state}" == 'stopped' ]]; then marks+=' stopped'; fi
+    if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
+    echo "server ${host} ${state} ${REVISION_OF["${host}"]} ${VOTERS_OF["${host}"]} ${HAS_LEADER_OF["${host}"]}${marks}"
+  done
+  query_each_in_parallel "${CLIENTS[*]}" describe_client | sed 's/^/client /'
+}
+
+# Prints a client host and its state: `running` if its Control Plane accepts connections, `stopped` if only its machine
+# answers, or `silent`.
+describe_client() {
+  local host="$1"
+  local port
+  local -A state_of=([open]=running [refused]=stopped [silent]=silent)
+  port=$(probe_port "${API_URL_OF["${host}"]}" 1.3) || return
+  echo "${host} ${state_of["${port}"]}"
+}
+
+# Prints FLAG VALUE for each option of this run that affects the plan.
+list_decisive_options() {
+  local flag
+  for flag in "${PLAN_FLAGS[@]}"; do
+    if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then printf '%s %s\n' "${flag}" "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Prints HOST=FATE for each host that the operator has given up, in this run or earlier in this recovery.
+get_lost_host_decisions() {
+  load_lost_host_decisions ''
+  add_lost_hosts_from_options
+  format_lost_host_decisions
+}
+
+describe_backup() {
+  local digest has_credentials='false'
+  if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
+  digest=$(hash_stream <"${SCRATCH}/backup/manifest.json")
+  if [[ "${CREDENTIALS_DIR}" != "${DATA_DIR}" ]]; then has_credentials='true'; fi
+  jq -c --arg file "${BACKUP_FILE}" --arg digest "${digest}" --argjson hasCredentials "${has_credentials}" \
+    '{backup: {$file, $digest, revision, created, member, voters: (.voters // []), $hasCredentials}}' \
+    "${SCRATCH}/backup/manifest.json"
+}
+
+# Prints what an earlier attempt at phase 1 of this recovery has decided and restored. Earlier releases had no restore
+# plan, and left marker files instead.
+describe_earlier_attempt() {
+  local plan source='' revision='' current='' markers=''
+  if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
+  plan=$(read_stored_plan '{promotion, steps}')
+  if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
+  if has_marker_file current; then current=$(<"${RUN_DIR}/current"); fi
+  if has_marker_file hold-promotions; then markers+=' hold-promotions'; fi
+  if has_marker_file old-logins; then markers+=' old-logins'; fi
+  jq_describe_earlier_attempt -nc --argjson plan "${plan:-null}" --arg source "${source}" --arg revision "${revision}" \
+    --arg current "${current}" --arg markers "${markers}"
+}
+
+# Prints the database nodes in the data that will be restored, or nothing if they are not read.
+describe_databases() {
+  local file='etcd/member/snap/db' own_revision state
+  if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
+  own_revision=$(get_own_revision)
+  if [[ "${SOURCE}" == 'restored' ]]; then
+    file="${RUN_DIR}/snapshot.db"
+  elif [[ "${SOURCE}" == 'backup' ]] || ((${BACKUP_REVISION:-0} > ${own_revision:-0})); then
+    file="${BACKUP_FILE}"
+  fi
+  state=$(read_state_to_restore "${file}" 2>/dev/null 3>&2) || state='null'
+  echo "{\"databases\": ${state}}"
+}
+
+# Prints the database nodes and the time of this host's last heartbeat, from the given database file or backup.
+# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
+# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
+read_state_to_restore() (
+  local file="$1"
+  local copy="${SCRATCH}/preview" copies=1 size free written_at
+  size=$(get_file_size "${file}") || return
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
+    copies=2 # the snapshot has to be extracted from the backup first
+  fi
+  free=$(get_free_space "${SCRATCH}") || return
+  # Besides the data, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    file="${copy}.db"
+    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${copy}.db" || return
+  fi
+  trap stop_temporary_etcd EXIT
+  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
+  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
+  load_etcd_key_prefix || return
+  written_at=$(get_control_plane_etcd_value "/host_statuses/${HOST}" | jq -r '.updated_at | values') || return
+  if [[ -n "${written_at}" ]]; then written_at=$(date -d "${written_at}" +%s) || return; fi
+  read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
+)
+
+# If the survey has found a leader on another server, notes the revision at which this host was cut off from it. The check
+# cannot save that evidence on disk, so phase 1 does.
+note_evidence_of_partition() {
+  if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
+  if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+    echo "${REVISION_OF["${HOST}"]}"
+  else
+    describe_earlier_attempt | jq '.earlier.promotion.currentRevision | values'
+  fi >"${SCRATCH}/leader-seen"
+}

@@ -1,0 +1,25 @@
+# Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
+# applies the same rule, and jq_decide_hold later chooses the instance to promote.
+include "natural-order";
+include "orchestrator-plan";
+
+# Reads a node, and prints an effect.
+def forecast_node($facts; $promotion; $running; $destroyed):
+  . as {$scope, $leader, $isPaused} | .instances
+  | map(.host) as $hosts | ($hosts - $running) as $down | ($hosts - $down) as $up | ($down - $destroyed) as $awaited
+  | (map(select(.id == $leader))[0].host) as $primary
+  | ($facts | restarts_instances) as $restarts
+  | def keep($host): {kind: "keeps-primary", $host, restarting: [$up[] | select($restarts and . == $facts.host)]};
+    def promote($kind): {$kind, hosts: $up, without: ($down | unique_names)};
+  {subject: $scope} + if $up == [] and $awaited == [] then {kind: "is-lost", hosts: ($down | unique_names)}
+    elif $up == [] then {kind: "waits", hosts: ($awaited | unique_names)}
+    elif length == 1 then keep($up[0])
+    elif $promotion.rule == "keep-primaries" and IN($primary; $up[]) then keep($primary)
+    elif $isPaused then {kind: "is-paused"}
+    elif $awaited == [] then promote("is-promoted")
+    elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
+      promote("is-promoted-if-caught-up")
+    # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
+    elif $awaited - [$facts.servers[].id] == $awaited then
+      {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
+    else {kind: "is-held", hosts: ($awaited | unique_names)} end;

@@ -1,0 +1,35 @@
+# Lists what a plan does to the data, each host and each database node. An effect has a subject, a
+# kind, and the fields of that kind.
+include "promotion-rule";
+include "orchestrator-plan";
+include "forecast-nodes";
+
+def data_effects:
+  restore_source as $source | own_revision as $revision
+  | ({subject: "etcd"}
+    + if $source == "restored" then {kind: "already-restored"} + (.earlier.restored | {file: .source, revision})
+      elif $source != "own" then {kind: "from-\($source)"} + (.backup | {file, revision})
+      elif $revision != null then {kind: "from-own-data", $revision}
+      elif own.state == "running" then {kind: "from-unread-data"}
+      else {kind: "from-doubtful-data"} end),
+  (select($source == "backup" and ($revision // 0) > .backup.revision)
+    | {subject: .host, kind: "has-newer-data", $revision});
+
+def age_effect:
+  (if restore_source | IN("backup", "freshest") then .backup.created else .databases.writtenAt end) as $written
+  | {subject: "etcd", kind: "data-age", seconds: (if $written == null then null else .time - $written end)};
+
+def node_effects($promotion; $destroyed):
+  . as $facts
+  | (survivors + running_clients + [select(.data.isNewMachine | not).host]) as $running
+  | if .databases == null then {subject: "databases", kind: ("are-unknown", "may-be-promoted")}
+    else .databases.nodes[] | forecast_node($facts; $promotion; $running; $destroyed) end;
+
+def effects($promotion):
+  (.destroyedHosts + (.decisions | keys)) as $destroyed | survivors as $survivors
+  | data_effects,
+    (other_servers.id as $id | {subject: $id, kind: (if IN($id; $survivors[]) then "rejoins-later"
+      elif IN($id; $destroyed[]) then "server-is-lost" else "stays-off" end)}),
+    age_effect, node_effects($promotion; $destroyed), orchestrator_effects,
+    (.clients[].id as $id | {subject: $id, kind: (if IN($id; $destroyed[]) then "client-is-lost"
+      else client_restart_kind end)});

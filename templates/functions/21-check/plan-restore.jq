@@ -1,0 +1,53 @@
+# Reads the facts, and prints the restore plan without its checksum.
+include "promotion-rule";
+include "orchestrator-plan";
+include "list-effects";
+include "describe-effect";
+
+# The servers that the operator has to confirm as powered off or isolated. A server whose Control Plane this
+# recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+def servers_to_fence:
+  .host as $host
+  | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_mark("stopped") | not);
+  [.servers[] | select(has_mark("moving") or is_unaccounted_for).id]
+  + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
+
+# An old auth token may still be in use wherever an instance or a client host has kept running.
+def must_invalidate_tokens:
+  .tokenWindow == "always" or (.tokenWindow == "if-needed"
+    and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
+
+# Phase 3 may already have trusted primaries that are now in doubt.
+def must_repeat_phase_3($promotion):
+  .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
+
+def steps($promotion):
+  restore_source as $source | (own | has_mark("moved")) as $has_moved
+  | {"save-snapshot": ($source | IN("own", "freshest")),
+    "take-backup": ($source | IN("backup", "freshest")),
+    "repeat-phase-3": must_repeat_phase_3($promotion)}
+  + orchestrator_steps
+  + {"stop-service": true,
+    "set-address": $has_moved,
+    "install-credentials": .backup.hasCredentials,
+    "swap-data": true,
+    "hold-promotions": true,
+    "move-instances": $has_moved,
+    "invalidate-tokens": must_invalidate_tokens,
+    "start-service": true}
+  | [to_entries[] | select(.value).key];
+
+def is_promotion:
+  .kind | IN("may-be-promoted", "is-promoted", "is-promoted-if-caught-up", "is-promoted-if-running");
+
+promotion as $promotion | [effects($promotion)] as $effects
+| {format: "restore-plan/1", source: restore_source, $promotion, fence: servers_to_fence, survivors: survivors,
+  steps: steps($promotion),
+  effects: ($effects | map(.text = (.text // describe_effect))),
+  irreversible: [irreversible_orchestrator_effects,
+    {kind: "accepts-writes", text: "the restored cluster accepts writes, which a rollback would lose"},
+    (select(any($effects[]; is_promotion)) | {kind: "promotes", text: "promoting a replica"})],
+  # The answer matters only if some node may have replicas.
+  asksAboutPartition: ($promotion.reason == "partition"
+    and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
+  facts: .}

@@ -1,0 +1,5 @@
+describe_configuration() {
+  local lacks_config='false'
+  if is_config_from_backup "${CREDENTIALS_DIR}"; then lacks_config='true'; fi
+  echo "{\"orchestrator\": {\"lacksConfig\": ${lacks_config}}}"
+}

@@ -1,0 +1,120 @@
+# ---- runtime: the same in every script that can make a change
+
+main() {
+  begin_run "$@"
+  if [[ -n "${OPTIONS[--changes]:-}" ]]; then
+    show_planned_changes ''
+    exit 0
+  fi
+  preflight
+  assess_planned_effects
+  if is_dry_run; then
+    show_steps
+    exit 3
+  fi
+  if [[ -n "${OPTIONS[--fenced]:-}" ]]; then record_event fenced hosts="${OPTIONS[--fenced]}"; fi
+  move_log_to_disk "$*"
+  record_new_addresses
+  apply
+  if is_step_of_another_script; then return 0; fi
+  if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${JOB}.${TARGET:-${HOST}}.done"; fi
+  advise "Done. Next: ${NEXT}"
+}
+
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+step() {
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
+  shift
+  print_review_section_title # the last step may have started another script
+  record_event step title="${title}"
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
+  if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
+  if is_dry_run; then
+    print_dry_run_detail "  ${title}"
+    for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
+  else
+    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
+    # an action that may not be needed, and the step reports the action itself if it happens.
+    if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
+    for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
+    "$@"
+  fi
+}
+
+# The dry run of a step of another script only adds its own steps to that script's list.
+show_steps() {
+  if is_step_of_another_script; then
+    apply
+    return
+  fi
+  print_dry_run_detail 'Preflight checks passed. With --apply, this script will:'
+  apply
+  if [[ -n "${IRREVERSIBLE}" ]]; then print_dry_run_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+  add_to_summary "Irreversible: ${IRREVERSIBLE}"
+}
+
+print_title() {
+  local title="${SCRIPT}${TARGET:+ --target ${TARGET}}"
+  print_review_section_title
+  if ! is_dry_run; then
+    info "${title}"
+  elif ! is_step_of_another_script; then
+    info "${title}: dry run"
+  fi
+}
+
+# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
+# is skipped if the previous script has already printed the same one.
+print_review_section_title() {
+  local last
+  if ! is_run_by_recover_sh; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
+}
+
+is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
+
+# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+assess_planned_effects() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || has_operator_confirmed_script; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
+move_log_to_disk() {
+  local given_options="$1"
+  local queue="${EVENT_QUEUE}" login=''
+  if [[ ! -d "${DATA_DIR}" ]]; then
+    mkdir -p -- "${DATA_DIR}"
+    lock_and_enter_data_dir
+  fi
+  mkdir -p -- plan-recovery
+  LOG_FILE="${DATA_DIR}/plan-recovery/log"
+  EVENT_QUEUE=''
+  { read -r login </proc/self/loginuid || true; } 2>/dev/null
+  record_event start recovery="${RUN_DIR##*/}" arguments="${given_options}" user="${SUDO_USER:-root}" login="${login}"
+  cat -- "${SHARED_SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
+  if [[ -s "${queue}" ]]; then record_events "$(<"${queue}")"; fi
+  flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
+}
+
+end_run() {
+  local status="$1"
+  local changes errors
+  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
+  record_event end status="${status}" changes="${#changes}"
+}
