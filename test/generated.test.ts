@@ -104,7 +104,7 @@ test('every function a script calls is defined in it', () => {
   const known = new Set(parsed.flatMap(({ calls }) => [...calls.keys()]).filter(isFunctionName));
   expect(known.size).toBeGreaterThan(80);
   // The runtime calls these only where they are defined.
-  const optionalHooks = ['describe_consequences', 'select_hosts'];
+  const optionalHooks = ['describe_effects', 'select_hosts'];
   const missing = parsed.flatMap(({ path, calls, words }) => {
     const commands = [...calls.values()].flat().map(({ words: [name = ''] }) => name);
     return [...commands.filter(isFunctionName), ...[...words].filter((word) => known.has(word))]

@@ -11,7 +11,7 @@ type Variables = ReadonlyMap<string, Words>;
 /** The runtime sets these in begin_run, and no other function may. */
 const runtimeVariables: Variables = new Map<string, Words>([
   ...['SCRATCH', 'SHARED_SCRATCH', 'PLAN_SCRATCH'].map((name) => [name, [scratch]] as const),
-  ...['LOG_FILE', 'ERROR_FILE', 'FIX_FILE', 'CHANGE_TALLY'].map(
+  ...['LOG_FILE', 'ERROR_FILE', 'FIX_FILE', 'CHANGE_COUNT_FILE'].map(
     (name) => [name, [`${scratch}/file`]] as const,
   ),
 ]);

@@ -177,7 +177,7 @@ export const codes = {
   INV038: error(
     'snapshot setting would have no effect',
     'Source "salvage" reads no file. A SHA-256 pins the file at "path", so without a path it has no effect. A value without effect is an error, because it was written for a reason.',
-    'With source "freshest" and a path, the scripts compare the salvaged data and the file, and use the one with the larger revision.',
+    'With source "freshest" and a path, the scripts compare the data of the host and the file, and use the one with the larger revision.',
   ),
   INV039: error(
     'stack file is missing for a total loss',

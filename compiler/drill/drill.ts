@@ -6,7 +6,7 @@ import { getErrorMessage } from '../io/read.ts';
 import { type DrillBundle, loadBundle } from './bundle.ts';
 import type { Incident } from './incident.ts';
 import { createLogDirectory, saveLogs } from './logs.ts';
-import { findPartitionObstacle } from './loss.ts';
+import { findPartitionBlocker } from './loss.ts';
 import { playDrill } from './play.ts';
 import { openSandbox } from './sandbox.ts';
 import { runShells } from './shell.ts';
@@ -59,11 +59,10 @@ export async function runDrill(
     const bundle = await loadBundle(path, options.lost ?? []);
     if (!bundle.ok) return reportCannotRun(bundle.diagnostics);
     const incident = chooseIncident(bundle, options.situation);
-    const refusal =
-      options.situation === 'partition' ? findPartitionObstacle(incident, path) : null;
+    const refusal = options.situation === 'partition' ? findPartitionBlocker(incident, path) : null;
     if (refusal !== null) return reportCannotRun([refusal]);
-    const obstacle = options.logs === undefined ? null : createLogDirectory(options.logs);
-    if (obstacle !== null) return reportCannotRun([obstacle]);
+    const blocker = options.logs === undefined ? null : createLogDirectory(options.logs);
+    if (blocker !== null) return reportCannotRun([blocker]);
     const verdict = await conductDrill(bundle, incident, options, print);
     const isInDoubt = !bundle.isCurrent && !hasPassed(verdict);
     print(`\n${formatVerdict(verdict)}\n\n${isInDoubt ? otherRelease : closing}\n`);
@@ -84,7 +83,7 @@ async function conductDrill(
   { play, logs }: DrillOptions,
   print: (text: string) => void,
 ): Promise<Verdict> {
-  const obstacles: string[] = [];
+  const blockers: string[] = [];
   const hint =
     logs === undefined
       ? 'To keep the logs for plan record, start the drill with --logs DIRECTORY.\n'
@@ -94,14 +93,14 @@ async function conductDrill(
   print(`${describeIncident(incident).join('\n')}\n`);
   if (play) {
     await playDrill(bundle, incident, print).catch((error: unknown) =>
-      obstacles.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
+      blockers.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
     );
   } else {
     print('You are in the bundle. To read its runbook: more RUNBOOK.md\n');
     runShells(incident, getBundleDirectory(bundle.plan), print);
     const error = findShellError(readWorld('screen'));
-    if (error !== undefined) obstacles.push(`a script has a bug: ${error}`);
+    if (error !== undefined) blockers.push(`a script has a bug: ${error}`);
   }
   const verdict = judgeDrill(incident);
-  return { ...verdict, unfinished: [...obstacles, ...verdict.unfinished] };
+  return { ...verdict, unfinished: [...blockers, ...verdict.unfinished] };
 }

@@ -61,7 +61,7 @@ export function resolveLoss(
 }
 
 /** Says why the lost servers of an incident cannot have failed over behind a partition, or returns null. */
-export function findPartitionObstacle(incident: Incident, path: string): Diagnostic | null {
+export function findPartitionBlocker(incident: Incident, path: string): Diagnostic | null {
   const servers = incident.hosts.filter(({ mode }) => mode === 'server');
   const lost = servers.filter(({ id, fate }) => fate !== 'alive' && id !== incident.firstHost);
   if (2 * lost.length <= servers.length) {

@@ -447,7 +447,7 @@ export const recoveryObject = strict({
     .default('rolling')
     .meta({
       description:
-        'How the verify script restarts the Control Plane on Swarm: the servers that were gated and then the recovery host, all hosts at once, or only the servers that were gated.',
+        'How the verify script restarts the Control Plane on Swarm: the servers with a start guard and then the recovery host, all hosts at once, or only the servers with a start guard.',
       examples: ['rolling'],
     }),
   repairRows: z

@@ -89,9 +89,9 @@ const facts = z.strictObject({
   orchestrator: z
     .union([
       z.strictObject({
-        action: z.enum(['keep', 'revive', 'create', 'replace']),
+        action: z.enum(['keep', 'force', 'create', 'replace']),
         dockerRoot: text,
-        revivalOptions: z.array(text),
+        forceNewClusterOptions: z.array(text),
         stackDigest: sha256.optional(),
         settings: z.record(text, z.json()).optional(),
       }),
@@ -112,7 +112,7 @@ const effects = z.discriminatedUnion('kind', [
   effect(['data-age'], { seconds: seconds.nullable() }),
   effect(['rejoins-later', 'server-is-lost', 'stays-off'], {}),
   effect(['client-is-lost', 'restarts-in-phase-4', 'restarts-later'], {}),
-  effect(['is-revived', 'is-created'], { host: text }),
+  effect(['is-forced', 'is-created'], { host: text }),
   effect(['restarts-workers', 'has-leader'], {}),
   effect(['are-unknown', 'may-be-promoted', 'is-paused'], {}),
   effect(['keeps-primary'], { host: text, restarting: hosts }),
@@ -126,7 +126,7 @@ const step = z.enum([
   'stage-data',
   'repeat-phase-3',
   'keep-swarm',
-  'revive-swarm',
+  'force-new-cluster',
   'leave-swarm',
   'create-swarm',
   'stop-service',

@@ -133,7 +133,7 @@ const decidingOptions: Readonly<Record<string, string>> = {
 };
 
 function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
-  const fates = listFates(runs, facts);
+  const fates = listHostDecisions(runs, facts);
   // Older scripts do not log decisions, but their `--also` option shows which hosts the operator has given up.
   const options = fates.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
   const chosen = runs.flatMap((run) => {
@@ -163,7 +163,10 @@ function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): read
  * Lists the operator's decisions about lost hosts. Each log line repeats all decisions that are in effect, so only the
  * differences from the previous line are reported.
  */
-function listFates(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
+function listHostDecisions(
+  runs: readonly Run[],
+  facts: readonly PlacedFact[],
+): readonly Milestone[] {
   const lines = facts.filter((fact) => fact.kind === 'decisions');
   return lines.flatMap((line, index) => {
     const earlier = lines[index - 1]?.fates;

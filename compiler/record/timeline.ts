@@ -178,7 +178,7 @@ export function formatTimeline({
     ...section('Runs that did not succeed', runs.flatMap(describeFailedRun)),
     ...section('Reported data loss', losses),
     ...section('Hosts the operator confirmed as fenced', confirmations),
-    ...section('Consequences the operator confirmed', runs.flatMap(listConfirmed)),
+    ...section('Effects that the operator confirmed', runs.flatMap(listConfirmed)),
     ...digests(runs),
   ];
   return `${lines.join('\n')}\n`;

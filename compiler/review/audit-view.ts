@@ -55,7 +55,7 @@ export function buildAuditView(review: Review) {
   return {
     ...planView,
     paths,
-    gates: planView.swarm && planView.hasReturningServers,
+    hasStartGuards: planView.swarm && planView.hasReturningServers,
     usualTotal: total('usual'),
     otherTotal: total('rest'),
     parts: listPartsWithCode(review).map((part) => ({

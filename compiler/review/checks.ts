@@ -1,4 +1,4 @@
-// Finds the preflight checks of a script. The review describes each with the sentence "Requires that ..." from its
+// Finds the preflight checks of a script. The review describes each with the sentence "Exits unless ..." from its
 // comment.
 
 import type { Functions } from '../emit/usual-path.ts';
@@ -7,7 +7,7 @@ import { listCommands } from './paths.ts';
 interface Check {
   /** The name of the function that performs the check. */
   readonly name: string;
-  /** What follows "Requires that" in its comment. Empty if the comment has no such sentence. */
+  /** What follows "Exits unless" in its comment. Empty if the comment has no such sentence. */
   readonly requirement: string;
 }
 
@@ -40,5 +40,5 @@ function canRefuse(name: string, functions: Functions): boolean {
 
 function readRequirement(code: string): string {
   const comment = /^(?:#.*\n)*/u.exec(code)?.[0].replace(/^# ?/gmu, '').replaceAll('\n', ' ');
-  return /^Requires that (.*?)\. /u.exec(comment ?? '')?.[1] ?? '';
+  return /^Exits unless (.*?)\. /u.exec(comment ?? '')?.[1] ?? '';
 }

@@ -7,7 +7,7 @@ import { buildPlanView } from '../emit/scripts/view.ts';
 import { apiUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { getFirstRecoveryHost } from '../plan/steps.ts';
-import { describeSetting, listGaps } from '../settings/consequences.ts';
+import { describeSetting, listShortcomings } from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
 import { toolPath } from '../tools/tool.ts';
 import { abbreviateList } from './summary.ts';
@@ -27,7 +27,7 @@ export function buildClusterView(plan: Plan) {
   const planView = buildPlanView(plan);
   const zones = assessPlacement(cluster.hosts).map(describeZoneLoss);
   const settings = describeSettings(inventory);
-  const gaps = listGaps({ ...inventory, recovery: covered });
+  const shortcomings = listShortcomings({ ...inventory, recovery: covered });
   return {
     ...planView,
     offHost: [code(planView.backup.offHost)],
@@ -36,8 +36,8 @@ export function buildClusterView(plan: Plan) {
     hostRows: cluster.hosts.map((each) => describeHost(each, zones.length > 0)),
     zones,
     settings,
-    gaps: gaps.map((gap) => ({ ...gap, text: [gap.text] })),
-    hasWarnings: [...settings, ...gaps].some(({ isWarning }) => isWarning),
+    shortcomings: shortcomings.map((shortcoming) => ({ ...shortcoming, text: [shortcoming.text] })),
+    hasWarnings: [...settings, ...shortcomings].some(({ isWarning }) => isWarning),
     rejoinsByRemoval: recovery.rejoin === 'guide',
     tools: (plan.tools ?? []).map((tool) => ({ ...tool, path: toolPath(tool) })),
   };

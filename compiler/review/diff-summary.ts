@@ -7,7 +7,7 @@ import type { HostText, InventoryText } from '../inventory/schema.ts';
 import { findBackupZone } from '../inventory/zone-risks.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
-import { type Consequence, describeSetting, listGaps } from '../settings/consequences.ts';
+import { type Consequence, describeSetting, listShortcomings } from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
 import type { DiffInput } from './diff-input.ts';
 import { isDocument } from './digests.ts';
@@ -86,7 +86,10 @@ const formatConsequence = ({ text, isWarning }: Consequence) =>
  */
 function listWarnings(inventory: InventoryText): readonly string[] {
   const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
-  const all = [...settings.map((each) => describeSetting(inventory, each)), ...listGaps(inventory)];
+  const all = [
+    ...settings.map((each) => describeSetting(inventory, each)),
+    ...listShortcomings(inventory),
+  ];
   return [...new Set(all.filter(({ isWarning }) => isWarning).map(formatConsequence))];
 }
 

@@ -67,7 +67,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members, and may defragment it and clear its alarms. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
       hosts: `Kills and restarts the Control Plane, and edits configuration files. Makes writes to credentials synchronous. Signs a certificate if a host has moved.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers and briefly blocking Docker's gossip with other nodes. Runs short-lived containers.")}`,
       data: 'Changes no row. Databases may be down or read-only meanwhile.',
-      irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Starting the restored cluster, and letting a second server rejoin it.`,
+      irreversible: `${onSwarm('Forcing a new Swarm cluster, creating or leaving a Swarm, and removing its old nodes. ')}Starting the restored cluster, and letting a second server rejoin it.`,
     },
     {
       name: 'verification',

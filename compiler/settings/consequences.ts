@@ -167,13 +167,13 @@ function describeTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): 
 }
 
 /** The losses that the bundle does not cover, and the dangers that no single setting causes. */
-export function listGaps(inventory: InventoryText): readonly Consequence[] {
+export function listShortcomings(inventory: InventoryText): readonly Consequence[] {
   const { hosts, recovery, before } = inventory;
   const isIncident = hosts.some(({ state }) => state !== null);
   const programs = (['rsync', 'rclone'] as const).filter((name) => before[name] !== null);
   const { rsync, rclone, withheld } = selectBackupTargets(before);
   const backupZone = findBackupZone(inventory);
-  const gaps = [
+  const shortcomings = [
     ...listZoneRisks(inventory).map((risk) => warning(formatZoneRisk(risk))),
     (isIncident || recovery.host !== null) &&
       warning(
@@ -198,5 +198,5 @@ export function listGaps(inventory: InventoryText): readonly Consequence[] {
     ),
     note('Commits that only a destroyed disk had are lost.'),
   ];
-  return gaps.filter((gap) => gap !== false);
+  return shortcomings.filter((shortcoming) => shortcoming !== false);
 }

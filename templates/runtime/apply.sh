@@ -83,13 +83,13 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
+# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for
 # the operator to confirm. That function also replaces the header's general list of irreversible changes.
 assess_planned_effects() {
-  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
-    describe_consequences
+    describe_effects
   fi
 }
 
@@ -114,7 +114,7 @@ move_log_to_disk() {
 end_run() {
   local status="$1"
   local changes errors
-  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
 }

@@ -11,9 +11,9 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # the check records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # for the last event
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT

@@ -18,15 +18,15 @@ check_swarm() {
   docker_root=$(get_docker_info .DockerRootDir)
   if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then is_expired='yes'; fi
   if [[ "${is_expired}" == 'yes' ]] && ! is_one_of "${state}" manager leaderless recovering; then
-    die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
+    die 78 "this node's Swarm certificate has expired, so a new Swarm cluster cannot be forced here" "check the clock; ${start_over}"
   elif [[ "${state}" != 'locked' ]] && grep -qs ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     echo 'evidence {"swarm": {"autolocked": true}}'
-    die 78 'the Swarm is autolocked, so it cannot be revived' \
+    die 78 'the Swarm is autolocked, so --force-new-cluster would remove every container' \
       "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
   elif [[ "${is_expired}" == 'yes' ]]; then
     if [[ "${state}" != 'manager' ]]; then echo 'revivable true'; fi
     die 78 "this node's Swarm certificate has expired. Do not restart Docker: its manager would not start again" \
-      'check the clock. If it is right and the Swarm has no leader, phase 1 revives the Swarm, which renews the certificate'
+      'check the clock. If it is right and the Swarm has no leader, phase 1 forces a new Swarm cluster, which renews the certificate'
   fi
   if [[ "${state}" == 'worker' ]] && ! has_reachable_manager; then
     echo 'orphaned true'
@@ -36,7 +36,7 @@ check_swarm() {
     manager:* | worker:client) ;;
     leaderless:* | recovering:*)
       echo 'revivable true'
-      die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 revives the Swarm'
+      die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 forces a new Swarm cluster'
       ;;
     worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \
       "promote it with docker node promote; ${start_over}" ;;

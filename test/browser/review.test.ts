@@ -74,7 +74,9 @@ test.each([1920, 1280, 400])(
     expect(await page.locator('mark:target').textContent()).toMatch(
       /^ +# Irreversible: docker swarm init/u,
     );
-    expect(await page.locator('pre:has(:target)').textContent()).toContain('revive_swarm() {');
+    expect(await page.locator('pre:has(:target)').textContent()).toContain(
+      'force_new_swarm_cluster() {',
+    );
     expect(await panel.evaluate((code) => code.scrollWidth - code.clientWidth)).toBe(0);
     expect((await page.locator('mark:target').boundingBox())?.y).toBeLessThan(900);
     expect((await change.boundingBox())?.y).toBe(place?.y);

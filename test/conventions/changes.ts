@@ -40,11 +40,11 @@ const wrappers =
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
   /^(step|poll_until|retry_once|start_job|clean_up|query_each_in_parallel|is_successful|get_output_allowing_failure): \$/u, // the function is judged where it is named
-  /^assess_planned_effects: describe_consequences$/u, // it is judged in the scripts that have one
+  /^assess_planned_effects: describe_effects$/u, // it is judged in the scripts that have one
   /^begin_run: select_hosts$/u, // likewise
   /^log: > \$\{LOG_FILE/u,
   /^record_events: (> \$\{EVENT_QUEUE\}$|logger )/u, // a dry run only fills the queue, which is in memory
-  /^(begin_run|report_error|log_change): > \$\{(ERROR_FILE|FIX_FILE|CHANGE_TALLY)/u, // in memory
+  /^(begin_run|report_error|log_change): > \$\{(ERROR_FILE|FIX_FILE|CHANGE_COUNT_FILE)/u, // in memory
   /^read_typed_line: > \$\{question\}$/u, // in memory
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
   /^(print_version|find_newest_pg_dump): \$\{program\} (--)?version$/u,
@@ -67,7 +67,7 @@ const harmless = [
   /^(edit_removal_record|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|create_from_repository): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run
-  /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
+  /: > \$\{(samples|response|task|error|database|metadata|request|plan|verdict|pid|client)_file\}$/u,
   /^get_psql_container: > \$\{file\}$/u,
   /^write_superuser_certificates: > \$\{prefix\}/u,
   /^run_postgres_client: rm -f -- "\$\{certificates\}/u,
@@ -114,7 +114,7 @@ export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readon
   const reached = new Set([
     'preflight',
     'apply',
-    'describe_consequences',
+    'describe_effects',
     mode === 'apply' ? 'main' : 'use_bundled_tools',
   ]);
   const isOwnFunction = (word: string) =>

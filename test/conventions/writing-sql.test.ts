@@ -50,7 +50,7 @@ test.each(['swarm', 'systemd'] as const)(
 const onlyQuoted: Readonly<Record<string, readonly string[]>> = {
   sql_connect_nodes: ['spock.sub_enable'],
   SQL_DESCRIBE_INSTANCE: ['ALTER', 'ALTER SYSTEM', 'GRANT', 'REVOKE'],
-  SQL_FIND_OBSTACLES: ['ALTER ROLE'],
+  SQL_FIND_REBUILD_BLOCKERS: ['ALTER ROLE'],
 };
 
 test.each(['swarm', 'systemd'] as const)(

@@ -212,7 +212,7 @@ export const databaseFacts = describeObject({
   id: [text, "The database's ID."],
   name: [text, 'Its name in Postgres.'],
   state: [text, 'Its state according to the API.'],
-  obstacle: [
+  blocker: [
     z.enum(['skipped', 'elsewhere', 'unreadable', 'failed', 'not in backup']),
     'Why its instances were not asked.',
   ],
@@ -227,7 +227,7 @@ export const databaseFacts = describeObject({
   removed_hosts: [names, 'The hosts that it has lost, and not got back.'],
   postponed_hosts: [names, 'The hosts that are back, and still lack replicas or services.'],
   is_being_rebuilt: [flag, 'The scripts have closed one of its nodes.'],
-  gaps: [z.array(gap), 'What a node lacks compared with its baseline or its peers.'],
+  drift: [z.array(gap), 'What a node lacks compared with its saved metadata or its peers.'],
   schema_differences: [names, 'How the schemas of its nodes differ.'],
   schema_id: [text, 'The ID that approves those differences.'],
   accepted_differences: [names, 'The differences that have been approved.'],

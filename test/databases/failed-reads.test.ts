@@ -43,7 +43,7 @@ test('slots are not parked before the way back is on record', async () => {
   const { call } = await startHost();
   const result = await call(
     'promote',
-    `free_and_inspect_spock_slots() { echo '{"obstacle": "", "peers": {"n2": {}}, "progress": {}}'; }
+    `free_and_inspect_spock_slots() { echo '{"blocker": "", "peers": {"n2": {}}, "progress": {}}'; }
     save_promotion_progress() { return 1; }; ask_instance() { echo parked >&2; }
     rename_slots_before_promotion db1:n1 a false || echo promoted`,
   );

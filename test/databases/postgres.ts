@@ -86,7 +86,7 @@ export function answerQuery(
     of_extensions: () =>
       answers.schema === null ? null : { schema: { ...answers.schema }, local: [], digests: {} },
     pg_db_role_setting: () => ({}),
-    is_blocking: () => ({ obstacles: [], needs: answers.needs ?? [] }),
+    is_blocking: () => ({ blockers: [], needs: answers.needs ?? [] }),
     has_failed: answers.copy ?? (() => ({})),
     'plan.sources': () => true,
     pg_drop_replication_slot: () => true,

@@ -475,8 +475,8 @@ test('with systemd, the local psql runs the query', async () => {
   const queries = cluster.commands.filter((command) => !command.startsWith('etcdctl'));
   // The instances are asked in parallel, so either may be first.
   expect([...queries.slice(0, 2).sort(), ...queries.slice(2).sort()]).toEqual([
-    expect.stringMatching(/^psql .*-n1-.*obstacles/su),
-    expect.stringMatching(/^psql .*-n3-.*obstacles/su),
+    expect.stringMatching(/^psql .*-n1-.*blockers/su),
+    expect.stringMatching(/^psql .*-n3-.*blockers/su),
     expect.stringMatching(/^psql .*-n1-/u),
     expect.stringMatching(/^psql .*-n3-/u),
   ]);

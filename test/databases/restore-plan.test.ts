@@ -66,7 +66,7 @@ const usual: Facts = {
   leaderSeenAt: null,
   earlier: null,
   ...withNode('b', 'a'),
-  orchestrator: { action: 'revive', dockerRoot: '/var/lib/docker', revivalOptions: [] },
+  orchestrator: { action: 'force', dockerRoot: '/var/lib/docker', forceNewClusterOptions: [] },
 };
 
 const backup = {
@@ -120,7 +120,7 @@ test('the usual recovery restores its own data, and promotes a replica that has 
     lostHosts: ['b', 'c'],
   });
   expect(steps.join(' ')).toBe(
-    'save-snapshot stage-data revive-swarm stop-service swap-data hold-promotions start-service',
+    'save-snapshot stage-data force-new-cluster stop-service swap-data hold-promotions start-service',
   );
   expect(effects.map(({ subject, kind }) => `${subject} ${kind}`)).toEqual([
     'etcd from-own-data',
@@ -128,7 +128,7 @@ test('the usual recovery restores its own data, and promotes a replica that has 
     'c stays-off',
     'etcd data-age',
     'app:n1 is-promoted-if-caught-up',
-    'Swarm is-revived',
+    'Swarm is-forced',
     'Swarm restarts-workers',
   ]);
 });

@@ -47,7 +47,7 @@ CASES
 @test "no revival is tried on a full Docker disk" {
   build_world "${three}"
   fault 'stat */var/lib/docker*' answer '0 4096'
-  refused 75 'reviving the Swarm needs 200 MB' "${prepare}" "${fenced[@]}"
+  refused 75 'forcing a new Swarm cluster needs 200 MB' "${prepare}" "${fenced[@]}"
 }
 
 @test "a Swarm that Docker has dropped, but still has on disk, is not replaced" {

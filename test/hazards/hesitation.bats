@@ -130,7 +130,7 @@ world_with_replica() {
   recovered host-2 'Log in to host-1'
   type_on host-1 "${bundle}/recover.sh --return host-4" no
   assert_failure
-  assert_line --partial 'host-4 is no longer given up'
+  assert_line --partial 'host-4 is no longer to be replaced or retired'
   recover host-2 --status
   assert_line --regexp 'Unfinished: removing host-3, which must stay off .*; bringing host-4 back'
 }
@@ -143,7 +143,7 @@ world_with_replica() {
   switch_on host-4
   pass_time 60
   recovered host-2 'bash recover.sh --replace host-3'
-  assert_line --partial 'host-4 is no longer given up'
+  assert_line --partial 'host-4 is no longer to be replaced or retired'
   lose_hosts host-4
   recover host-2 --yes
   assert_line --index -1 --regexp 'bash recover.sh --replace host-3$'
@@ -284,16 +284,16 @@ world_with_replica() {
   switch_off host-2
   refused_with 75 'the Swarm has lost its quorum again' "${remove}" --also host-3
   recover host-3 --yes --also host-2
-  assert_fix 'run bash recover.sh on host-1, to revive the Swarm'
+  assert_fix 'run bash recover.sh on host-1, to force a new Swarm cluster'
   assert_line --partial 'If this step keeps failing: '
   answer host-1 replace return yes
   assert_line --partial 'Cannot be undone: every container on host-1 restarts.'
-  assert_line --partial 'Done: revived the Swarm'
+  assert_line --partial 'Done: forced a new Swarm cluster'
   recovered host-3 'Log in to host-1' --also host-2
 }
 
 @test "many databases share the rows of a screen" {
-  run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-consequences.jq" \
+  run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-effects.jq" \
     < <(for n in {1..50}; do printf '%s\n' "db${n}:n1 kept keeps running" "db${n}:n2 dropped is DROPPED"; done)
   assert_output $'  each of db1:n1, db2:n1 and 48 more  keeps running\n  each of db1:n2, db2:n2 and 48 more  is DROPPED'
 }

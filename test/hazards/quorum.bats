@@ -155,7 +155,7 @@ assert_leader_found() {
   set_state host/host-1/swarm manager
   set_state more-managers 192.168.104.7:2377
   allowed "${prepare}" "${fenced[@]}"
-  assert_output --partial 'Revive the Swarm'
+  assert_output --partial 'Force a new Swarm cluster'
 }
 
 @test "a leaderless member that does not list its voters is inconclusive" {

@@ -12,7 +12,7 @@ load ../scripts/case
 @test "a removed host is told how to join as a new one" {
   world_before "${reattach}"
   rm -- "${WORLD}/state/record/host-2"
-  refused 78 'the cluster has no host entry for host-2' "${reattach}"
+  refused 78 'the cluster has no host record for host-2' "${reattach}"
   assert_fix host-2/6-join.sh
   rm -- "${WORLD}"/state/users/*/host-host-2
   refused 78 'password: authentication failed' "${reattach}"

@@ -46,7 +46,7 @@ load ../scripts/case
   local node
   build_world "${three}"
   node=$(get_state host/host-2/node)
-  fault 'docker swarm init*' run "revive_swarm host-1; put node/${node}/mark rival; mark_node host-2 ready; exit 1"
+  fault 'docker swarm init*' run "force_new_swarm_cluster host-1; put node/${node}/mark rival; mark_node host-2 ready; exit 1"
   fails 78 'another host of this Swarm is being recovered' "${prepare}" "${fenced[@]}"
   refute grep -q 'docker service scale' <(journal)
 }

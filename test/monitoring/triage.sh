@@ -126,7 +126,7 @@ expect_text 'ERROR    a recovery keeps database node db1:n1 read-only'
 expect_text 'the etcd peer port of host-2 is 2380, but 2381 in the inventory'
 expect_text 'the etcd client port of host-3 is 2379, but 2378 in the inventory'
 expect_text 'docker swarm init --force-new-cluster --advertise-addr 192.168.104.1'
-expect_no_text 'phase 1 revives'
+expect_no_text 'phase 1 forces'
 expect_valid_evidence
 rm -r -- "${DATA}"/plan-recovery/{holds,closed}
 rm -- "${WORK}/swarm/leaderless"
@@ -182,7 +182,7 @@ find "${DATA}" | sort >"${WORK}/files"
 expect_status 3 'one of three members' --json
 cp -- "${stdout}" "${WORK}/evidence-host-1.json"
 expect_text 'Quorum lost: 1 of 3 voting members can run, 2 required.'
-expect_text 'phase 1 revives the Swarm'
+expect_text 'phase 1 forces a new Swarm cluster'
 expect_json '[.verdict.state, .data.state, .data.revision, .hosts[].etcd]' \
   "[\"lost\",\"running\",${revision},\"no-leader\",\"closed\",\"closed\"]"
 check 'no file was created' diff "${WORK}/files" <(find "${DATA}" | sort)
@@ -199,7 +199,7 @@ echo '# Swarms that phase 1 cannot revive'
 expect_no_revival() {
   expect_status 3 "$1"
   expect_text "$1"
-  expect_no_text revives
+  expect_no_text forces
 }
 set_swarm inactive false && expect_no_revival 'not in a Swarm'
 set_swarm active false && expect_no_revival 'is a Swarm worker'

@@ -4,11 +4,11 @@ load case
 
 @test "a host that is still registered cannot join as a new one" {
   world_before "${reattach}"
-  refused 78 'the cluster still has a host entry for host-2' "${join}"
+  refused 78 'the cluster still has a host record for host-2' "${join}"
   world_after guide-rejoin/host-1/4-start.sh
   set_control_plane host-4 off
-  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/host-4/7-clear.sh
-  refused 78 'the cluster still has a host entry for host-4' guide-rejoin/host-1/7-join-client.sh:host-4
+  refused 78 'the cluster still has a host record for host-4' guide-rejoin/host-4/7-clear.sh
+  refused 78 'the cluster still has a host record for host-4' guide-rejoin/host-1/7-join-client.sh:host-4
 }
 
 @test "a decision that an interrupted removal has left is ended by its rerun, or by the replacement" {

@@ -28,8 +28,8 @@ check_rows() {
 print_decision() {
   local last="$2" observations="$3" script role host target
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" RETIRED_HOSTS='' UNRESTORED=''
-  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no' WAITING_CLIENTS=''
-  CLEARED_CLIENTS='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
+  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_FORCE_NEW_CLUSTER='no' WAITING_CLIENTS=''
+  CLIENTS_WITHOUT_OLD_DATA='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
   CREDENTIAL_DAMAGE='' IS_RECORD_UNREAD='no' IS_JOIN_UNFINISHED='no' HELD_SCOPES='' SERVERS_TO_SET_UP=''
   choose_scripts
   while [[ -n "${last}" && "${last}" != "${role:-}" && "${last}" != "${role:-}:${target:-}" ]]; do
@@ -134,7 +134,7 @@ ROWS
   local joined='OPTIONS[--join]=eu-worker-1 LACKS_INSTANCES=maybe REGISTERED_HOSTS=eu-1,eu-2,eu-3,eu-4,eu-worker-1'
   assert_decisions five-servers-and-clients <<ROWS
 eu-1 | clients       | ${joined} LAST_APPLIED=x                           | hand-over eu-worker-2/7-clear: eu-worker-2 has not been replaced
-eu-1 | clients       | ${joined} LAST_APPLIED=x CLEARED_CLIENTS=eu-worker-2 | hand-over eu-1/7-join-client eu-worker-2: eu-worker-2 has not been replaced
+eu-1 | clients       | ${joined} LAST_APPLIED=x CLIENTS_WITHOUT_OLD_DATA=eu-worker-2 | hand-over eu-1/7-join-client eu-worker-2: eu-worker-2 has not been replaced
 eu-1 | clients       | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run databases/re-add
 eu-1 | clients       | ${joined},eu-worker-2 LAST_APPLIED=x               | run databases/re-add
 eu-1 | clients       | ${joined}                                          | run databases/re-add

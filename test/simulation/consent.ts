@@ -37,7 +37,7 @@ export function watchConsent(host: string) {
   function checkCall(command: string, output: string): void {
     // To wait for a host after all loses nothing, so that decision is saved without a question.
     const savesDecisions = /plan-recovery\/incident|\/fates\b/u.test(command);
-    if (savesDecisions && output.includes('is no longer given up')) return;
+    if (savesDecisions && output.includes('is no longer to be replaced or retired')) return;
     insist(confirmed.screen !== '', command);
     for (const [call, words] of warnings) {
       if (call.test(command)) insist(words.test(confirmed.screen), command);

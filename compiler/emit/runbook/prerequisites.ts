@@ -92,7 +92,7 @@ export function listCaveats({ cluster, recovery }: Plan) {
     },
     {
       applies: restart === 'none',
-      title: 'The verify script restarts only the servers that phase 4 has gated.',
+      title: 'The verify script restarts only the servers that have a start guard from phase 4.',
       text: 'Client hosts may keep using the etcd endpoints from before the incident.',
     },
   ].filter(({ applies }) => applies);

@@ -10,7 +10,7 @@ export function listIrreversibleEffects({
   return {
     ...(swarm && {
       prepare:
-        'reviving a Swarm that has lost quorum, which restarts every container on this host.',
+        'docker swarm init --force-new-cluster, if the Swarm has lost quorum, which restarts every container on this host.',
     }),
     start:
       'any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.',

@@ -221,7 +221,7 @@ export function listJobOptions({
         ? [
             option(
               '--quick-revival',
-              'have the Swarm take a Raft snapshot every 5 entries, so that a revival need not wait for an election',
+              'have the Swarm take a Raft snapshot every 5 entries, so that --force-new-cluster need not wait for an election',
             ),
           ]
         : []),

@@ -57,7 +57,7 @@ function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnosti
   return found;
 }
 
-/** A new machine has no data to salvage, and its Swarm is created from the stack file. */
+/** A new machine has no etcd data of its own, and its Swarm is created from the stack file. */
 function checkTotalLoss(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const host = findRecoveryHost(draft);
   if (host === null || host.state !== 'replaced') return [];
@@ -71,7 +71,7 @@ function checkTotalLoss(draft: Draft, report: Reporter): readonly Diagnostic[] {
         what:
           `snapshot source "${source}"${source === 'freshest' ? ' without a path' : ''}, ` +
           `but recovery host ${host.id} is a new machine`,
-        why: 'A new machine has no data to salvage.',
+        why: 'A new machine has no etcd data of its own.',
         remedy: 'Copy a saved snapshot to this machine, and set source "saved" and its path.',
       }),
     );

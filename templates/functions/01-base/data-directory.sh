@@ -13,20 +13,20 @@ has_any_file() {
   return 1
 }
 
-# Requires that the data is writable, and has no symlink or mount point in it.
+# Exits unless the data is writable, and has no symlink or mount point in it.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_movable_etcd_data() {
-  local path obstacles
+  local path blockers
   local -a renamed=(etcd certificates generated.config.json)
-  obstacles=$(
+  blockers=$(
     for path in "${renamed[@]}"; do
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_mounts_blocking_rename
   )
-  if [[ -n "${obstacles}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
       'replace it with a real directory or file holding the same data'
   fi
   for path in . "${renamed[@]}"; do

@@ -40,7 +40,7 @@ record_events() {
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # Tells the operator that data is lost or at risk, and records it.

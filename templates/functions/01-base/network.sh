@@ -46,7 +46,7 @@ is_name_unknown() {
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
-# Requires that the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
+# Exits unless the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
 # long it waits for a lost name server, so it could not start. The first lookup lets a cache or a stub resolver notice the loss.
 require_quick_name_lookup() {
   local address="$1"

@@ -64,7 +64,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -72,7 +72,7 @@ require_commands() {
   done
 }
 
-# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
+# Exits unless etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
   local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
@@ -114,7 +114,7 @@ require_base_tools() {
 
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Requires that GNU tar 1.29 or later is installed.
+# Exits unless GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar

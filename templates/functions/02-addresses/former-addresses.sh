@@ -1,6 +1,6 @@
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Requires that no etcd listens at the former address of a server that has moved.
+# Exits unless no etcd listens at the former address of a server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
 require_no_etcd_at_old_addresses() {

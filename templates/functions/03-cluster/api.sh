@@ -49,21 +49,21 @@ print_host_if_serving() {
   probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^serving\$/${host}/p"
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
 # of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
+read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
   # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   detect_new_server_addresses "${HOST_STATES}"
 }
 
-load_host_entries() {
-  if ! read_host_entries; then
+load_host_records() {
+  if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
@@ -84,7 +84,7 @@ is_registered() {
 # Prints a field of a host entry, given as a jq path, or nothing.
 get_host_field() {
   local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_RECORDS}"
 }
 
 wait_for_healthy_hosts() {
@@ -124,7 +124,7 @@ probe_host_health() {
 # Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
-# Requires that this host's clock is within 15 s of the recovery host's.
+# Exits unless this host's clock is within 15 s of the recovery host's.
 # The Control Plane lists a host whose clock is 30 s off as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
@@ -140,7 +140,7 @@ require_synchronized_clock() {
   fi
 }
 
-# Requires that this machine has any certificates that the API asks for.
+# Exits unless this machine has any certificates that the API asks for.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do

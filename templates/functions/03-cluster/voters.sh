@@ -15,7 +15,7 @@ load_voters() {
   mapfile -t VOTERS <<<"${listing}"
 }
 
-# Requires that every voting member is healthy.
+# Exits unless every voting member is healthy.
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
     die_timed_out "${LAST_STATE}" \

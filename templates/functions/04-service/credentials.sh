@@ -1,11 +1,11 @@
-# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+# Exits unless this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# Exits unless the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
@@ -23,7 +23,7 @@ require_credentials() {
   fi
 }
 
-# Requires that the etcd credentials in a directory can be read, and logs etcdctl in with them. This is for a script
+# Exits unless the etcd credentials in a directory can be read, and logs etcdctl in with them. This is for a script
 # that directly follows the check or a phase, which has examined them in full.
 require_login() {
   local directory="$1"
@@ -42,7 +42,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits unless ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -123,7 +123,7 @@ get_certificate_fix() {
   fi
 }
 
-# Requires that a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
+# Exits unless a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
 require_signed_certificate() {
   local directory="$1" name="$2" fix="$3"
   local verdict

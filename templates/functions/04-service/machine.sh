@@ -1,4 +1,4 @@
-# Requires that this is the script's host, and that it has the tools that every script needs.
+# Exits unless this is the script's host, and that it has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools

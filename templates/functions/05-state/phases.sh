@@ -1,6 +1,6 @@
 # Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
 
-# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
 continue_current_recovery() {
   local current
@@ -43,7 +43,7 @@ exit_if_phase_done() {
   exit_if_done
 }
 
-# Requires that the previous script has finished, and that the restored data is still in place.
+# Exits unless the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
   local job="$1" script="$2"
   if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi

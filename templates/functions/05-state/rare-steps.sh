@@ -1,4 +1,4 @@
-# Requires that one of phases 1 to 4 has started this script, for a step of its plan. Sets RUN_DIR, and in phase 1, which
+# Exits unless one of phases 1 to 4 has started this script, for a step of its plan. Sets RUN_DIR, and in phase 1, which
 # has not stored its plan yet, loads that plan.
 require_calling_phase() {
   if [[ -z "${PLAN_SCRATCH}" ]] || ! is_one_of "${OPTIONS[--step]:-}" "$@"; then

@@ -18,7 +18,7 @@ load_restore_plan() {
   fi
 }
 
-# Requires that --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
+# Exits unless --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
 require_place_for_plan() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -40,7 +40,7 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
+# Exits unless this machine has not rebooted since the check, and that less than an hour has passed since the given
 # uptime. `event` is what happened at that uptime.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"

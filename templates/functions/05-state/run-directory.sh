@@ -73,7 +73,7 @@ select_current_recovery_dir() {
 
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
+# Exits unless no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
 # Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
 select_recovery_dir_for_phase_1() {
   local state
@@ -134,14 +134,14 @@ is_phase_4_interrupted() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
-# Requires that no rollback was interrupted on this host.
+# Exits unless no rollback was interrupted on this host.
 require_no_partial_rollback() {
   if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
   fi
 }
 
-# Requires that no other recovery is unfinished on this host.
+# Exits unless no other recovery is unfinished on this host.
 # The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
@@ -238,7 +238,7 @@ block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# Exits unless etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"

@@ -1,6 +1,6 @@
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Requires that --fenced names only other servers.
+# Exits unless --fenced names only other servers.
 # The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
 # A host whose IP address has changed is also accepted, because its old machine has to be fenced.
 require_valid_fenced_option() {
@@ -14,7 +14,7 @@ require_valid_fenced_option() {
   done
 }
 
-# Requires that the operator confirms that each unreachable server is off. The plan lists those servers, but never
+# Exits unless the operator confirms that each unreachable server is off. The plan lists those servers, but never
 # confirms that, because one may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host

@@ -1,7 +1,7 @@
 # The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
 # changes a decision: only a new check does that.
 
-# Requires that phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
+# Exits unless phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
 # still stopped, that the original data is unchanged, and that nobody else is recovering. Loads the plan.
 require_plan_in_force() {
   local addresses original digest
@@ -35,7 +35,7 @@ lock_etcd_database() {
   fi
 }
 
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# Exits unless no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
@@ -53,13 +53,13 @@ probe_surviving_server() {
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
-# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# Exits unless the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
 # to 4 repeats this check, because a fenced host may have come back.
 # A phase that does not expose the restored data to other hosts waits only 0.3 s for a connection, because databases are
 # down meanwhile. That is too short for TCP to retransmit a lost packet, so the others wait the default time.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  survey_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  probe_servers_for_quorum "${OTHER_SERVERS[*]}" "${seconds}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_leader_elsewhere "${RESTORE[currentRevision]:-}"; fi
   require_no_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'

@@ -15,12 +15,12 @@ assess_quorum_from_probes() {
   result=$(
     for host in "${SERVERS[@]}"; do
       echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
+    done | jq_assess_server_probes -Rnr
   )
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
+# Exits unless no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
 # as down here, so phase 1 must also have the operator confirm that they are off.
 # `source` is `local` if this host's own etcd data is to be restored.
 require_quorum_lost() {
@@ -84,9 +84,9 @@ get_quorum_not_lost_advice() {
   echo "${advice}"
 }
 
-# Requires that no etcd listens at the former address of a server that has moved.
+# Exits unless no etcd listens at the former address of a server that has moved.
 # Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
-survey_servers() {
+probe_servers_for_quorum() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
   probe_etcd_servers "${servers}" "${seconds}"

@@ -17,7 +17,7 @@ get_backup_format() {
   esac
 }
 
-# Requires that the key that --identity names is not empty.
+# Exits unless the key that --identity names is not empty.
 # Copies it into memory, because a pipe can be read only once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"

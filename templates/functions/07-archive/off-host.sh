@@ -56,7 +56,7 @@ get_local_root_of_remote() {
   call_rclone 60 "${proxy}" backend features "${target}" --quiet | jq -r 'select(.Features.IsLocal) | .Root'
 }
 
-# Requires that each destination for backups is off this host, and that its program is installed.
+# Exits unless each destination for backups is off this host, and that its program is installed.
 require_off_host_target() {
   local program="$1" target="$2"
   local problem login

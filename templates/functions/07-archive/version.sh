@@ -66,7 +66,7 @@ require_version_of_backup() {
   if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 
-# Requires that the Control Plane at an API URL can join the recovered cluster.
+# Exits unless the Control Plane at an API URL can join the recovered cluster.
 require_joinable_version() {
   local url="$1"
   local actual expected

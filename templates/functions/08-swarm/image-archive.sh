@@ -1,7 +1,7 @@
 # Checks the archive that save-images.sh writes and serve-images.sh loads. With the containerd image store, `docker save`
 # can leave out layers without an error, and it saves no name for an image that is given by its digest.
 
-# Requires that an archive from `docker save` has every layer of its images, with the right checksum.
+# Exits unless an archive from `docker save` has every layer of its images, with the right checksum.
 require_complete_image_archive() {
   local archive="$1" fix="$2"
   local members checksums missing

@@ -1,4 +1,4 @@
-# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
+# Exits unless this machine is in the recovery host's Swarm, or has a token to join it.
 # Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
 # join, this also reads the join token for the given role.
 assess_swarm_membership() {
@@ -13,7 +13,7 @@ assess_swarm_membership() {
     locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
     *)
       die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
-        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to force a new Swarm cluster. If that does not help: docker swarm leave --force"
       ;;
   esac
 }

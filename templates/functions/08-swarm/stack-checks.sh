@@ -128,14 +128,14 @@ require_stack_image() {
   fi
 }
 
-# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
+# Exits unless the Control Plane's service is not placed by a host name that this machine no longer has.
 # Without a Swarm leader, the service's constraints cannot be read. The check cannot wait until the Swarm has been
 # revived, because that takes the databases down. So this exits if the last container had another host name and the
 # stack file also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host
 # name may come from "hostname:".
 require_unchanged_host_name() {
   local service former current stack constraints
-  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
+  if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
     require_placement_matches_host "${service}"
@@ -145,7 +145,7 @@ require_unchanged_host_name() {
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
   if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the force-new-cluster, until you change that constraint"
     return
   fi
   stack=$(read_stack_file "${STACK_PATH}")

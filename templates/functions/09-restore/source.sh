@@ -1,4 +1,4 @@
-# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
+# Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
 # ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
 # credentials are in a data directory or an opened backup.
 require_recoverable_host() {
@@ -15,7 +15,7 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Requires that this machine has the release of the Control Plane that wrote the opened backup.
+# Exits unless this machine has the release of the Control Plane that wrote the opened backup.
 # Rarely: a backup is restored
 require_installed_version_of_backup() {
   local version
@@ -24,7 +24,7 @@ require_installed_version_of_backup() {
   require_version_of_backup 'this machine' "${version}"
 }
 
-# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
+# Exits unless there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
 # attempt restores the same.
 # Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
@@ -148,7 +148,7 @@ die_of_backup_ca_mismatch() {
     "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
-# Requires that the data to restore is intact and fits on the disk, that the Control Plane has the release that wrote
+# Exits unless the data to restore is intact and fits on the disk, that the Control Plane has the release that wrote
 # it, and that no server that answers has a higher revision. Unless a source was named, no backup here may have one.
 # Sets LOCAL_BACKUPS, and FILE_REVISION to the revision of the database file of a member that is not running.
 require_usable_restore_source() {
@@ -227,7 +227,7 @@ require_backup_voters_fenced() {
   done
 }
 
-# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
+# Exits unless this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
 require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi

@@ -11,7 +11,7 @@ list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
-# Requires that a database named in an option exists, or is waiting to be restored from its backups.
+# Exits unless a database named in an option exists, or is waiting to be restored from its backups.
 require_known_database() {
   local database="$1" option="$2"
   local known requested
@@ -121,7 +121,7 @@ edit_removal_record() {
   echo "${record}" >"${directory}/record.json"
 }
 
-# Reads the cluster's current state. Sets DATABASES to the ids of all databases, HOST_ENTRIES to the API's list of
+# Reads the cluster's current state. Sets DATABASES to the ids of all databases, HOST_RECORDS to the API's list of
 # hosts, and KEY_ROOT to the prefix of the Control Plane's etcd keys. Then saves each database's spec and state to
 # files.
 load_databases() {
@@ -137,7 +137,7 @@ load_database_list() {
 
 load_database_details() {
   local database
-  load_host_entries || return
+  load_host_records || return
   load_etcd_key_prefix || return
   for database in "${DATABASES[@]}"; do load_database "${database}" || return; done
 }
@@ -181,7 +181,7 @@ require_valid_update() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local down host silent users
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
-    "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}") || return
+    "${request_file}" "${directory}/database.json" - <<<"${HOST_RECORDS}") || return
   if [[ -n "${down}" ]]; then
     silent=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done | paste -sd ,) \
       || return
@@ -220,7 +220,7 @@ record_preexisting_failures() {
   run mv -T -- "${file}.new" "${file}"
 }
 
-# Requires that the databases which --database names exist. Limits DATABASES to them.
+# Exits unless the databases which --database names exist. Limits DATABASES to them.
 select_databases() {
   local named="${OPTIONS[--database]:-}"
   local database

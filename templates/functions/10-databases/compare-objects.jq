@@ -5,13 +5,13 @@
 # the rebuilt node was copied from.
 include "expectations";
 
-drop_foreign_baseline | .rebuilt as $node | .profiles as $profiles | .baseline as $baseline
-| $profiles[$node].source as $source | [originals | select($baseline[.].objects)] as $witnesses
-| ($baseline[$node].objects + $profiles[$source].objects | keys[]) as $name
-| if $baseline[$node].objects and all($witnesses[]; $baseline[.].objects[$name] == $profiles[.].objects[$name])
-  then {model: "the lost \($node)", expected: $baseline[$node].objects[$name]}
-  else {model: $source, expected: $profiles[$source].objects[$name]} end
-| $profiles[$node].objects[$name] as $actual
+drop_metadata_of_other_database | .rebuilt as $node | .metadata as $metadata | .saved_metadata as $saved_metadata
+| $metadata[$node].source as $source | [originals | select($saved_metadata[.].objects)] as $witnesses
+| ($saved_metadata[$node].objects + $metadata[$source].objects | keys[]) as $name
+| if $saved_metadata[$node].objects and all($witnesses[]; $saved_metadata[.].objects[$name] == $metadata[.].objects[$name])
+  then {model: "the lost \($node)", expected: $saved_metadata[$node].objects[$name]}
+  else {model: $source, expected: $metadata[$source].objects[$name]} end
+| $metadata[$node].objects[$name] as $actual
 | select(.expected and .expected.definition != $actual.definition)
 | {$name, sql: .expected.sql, text: (if $actual then "\($node) differs from \(.model) in \($name)"
   else "\($node) lacks \($name), unlike \(.model)" end)}

@@ -3,9 +3,9 @@
 # also fill a column, because only that column's values show how far the lost node advanced the sequence afterwards.
 include "expectations";
 
-drop_foreign_baseline | .rebuilt as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+drop_metadata_of_other_database | .rebuilt as $node | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
 | expected_sequence($node; $name) as $before
 | select((($now.is_called | not) or ($now | is_behind($before))) and ($now.table or ($before.is_called | not)))
-| [.profiles[originals].sequences[$name].next // empty] as $live
-| [(.baseline | del(.[$node]))[].sequences[$name].next // empty] as $recorded
+| [.metadata[originals].sequences[$name].next // empty] as $live
+| [(.saved_metadata | del(.[$node]))[].sequences[$name].next // empty] as $recorded
 | $before + ($now | {$name, table, column}) + {others: ($live + $recorded)}

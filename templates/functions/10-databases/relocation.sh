@@ -1,12 +1,12 @@
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
+# Exits unless a host that has moved does not have the address of another. Another host may have moved to this address,
 # or have been added at it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
   owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
-    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_RECORDS}")
   if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
     die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
   fi

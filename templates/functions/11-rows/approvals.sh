@@ -10,7 +10,7 @@ get_used_approval_ids() {
 }
 
 # Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.
-mark_approval_ids_used() {
+record_approval_ids_as_applied() {
   local database="$1" ids="$2"
   local used updated
   if [[ "${ids}" == '[]' ]]; then return 0; fi

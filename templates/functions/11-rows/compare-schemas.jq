@@ -1,5 +1,5 @@
 # Reads `schemas`, with one {node, schema, local} for each node, and prints a sentence for each difference. Skips the
-# tables that some node does not replicate: that is a difference in replication sets, which find-gaps.jq checks.
+# tables that some node does not replicate: that is a difference in replication sets, which find-metadata-drift.jq checks.
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 

@@ -43,7 +43,7 @@ get_published_incident_start() {
   read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
 }
 
-# Requires that the recovery host has verified the cluster.
+# Exits unless the recovery host has verified the cluster.
 require_published_incident_start() {
   local began
   began=$(get_published_incident_start)

@@ -1,7 +1,7 @@
 # Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
 # databases start it through these functions.
 
-# Requires that the options for row repair name only databases that exist.
+# Exits unless the options for row repair name only databases that exist.
 # Otherwise a misspelled database name would silently leave that database's rows unrepaired.
 require_valid_repair_options() {
   local flag choices choice

@@ -7,14 +7,14 @@
 #   rest   one for each peer that can be handled now: the promoted node's scope, the peer, the promoted node's primary,
 #          the peer's primary or `removed`, and the promoted node's slots
 input as {$holds, $promotions} | input as {$id, $spec, $instances}
-| INDEX(input | to_entries[] | (.value.profile | values) + {instance: .key}; .node) as $profiles
+| INDEX(input | to_entries[] | (.value.node_metadata | values) + {instance: .key}; .node) as $metadata
 | [$spec.nodes[].name | select($holds["\($id):\(.)"] | not)] as $unheld
 | [$unheld[] | select($promotions["\($id):\(.)"].is_promoted)] as $promoted
 | ([$unheld[] | select(IN($promoted[], ($instances[]? | select(.host_id == $host).node_name)))]
-    - ($profiles | keys) | join(", ")),
-  ([$profiles[].instance] | join(" ")),
+    - ($metadata | keys) | join(", ")),
+  ([$metadata[].instance] | join(" ")),
   ([$promoted[] | ., ($promotions["\($id):\(.)"].peers | keys[]) | select(IN($unheld[]))]
-    - ($profiles | keys) | unique | if . == [] then "-" else join(", ") end),
-  ($promoted[] | "\($id):\(.)" as $scope | ($profiles[.] | values) as $own | $promotions[$scope].peers | keys[]
-    | select($profiles[.] or (IN($spec.nodes[].name) | not))
-    | "\($scope) \(.) \($own.instance) \($profiles[.].instance // "removed") \($own.slots | join(","))")
+    - ($metadata | keys) | unique | if . == [] then "-" else join(", ") end),
+  ($promoted[] | "\($id):\(.)" as $scope | ($metadata[.] | values) as $own | $promotions[$scope].peers | keys[]
+    | select($metadata[.] or (IN($spec.nodes[].name) | not))
+    | "\($scope) \(.) \($own.instance) \($metadata[.].instance // "removed") \($own.slots | join(","))")

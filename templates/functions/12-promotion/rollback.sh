@@ -24,7 +24,7 @@ select_instances_to_stop() {
   fi
 }
 
-# Requires that each instance that the original data could promote wrongly can be stopped, or is confirmed as stopped.
+# Exits unless each instance that the original data could promote wrongly can be stopped, or is confirmed as stopped.
 require_stoppable_instances() {
   local scope instance host
   if [[ -z "${OUTDATED}" ]]; then return 0; fi

@@ -21,9 +21,9 @@ free_and_inspect_spock_slots() {
   local database="$1" name="$2" instance="$3"
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
-  ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${SQL_RELEASE_SLOTS};${SQL_FIND_SLOT_OBSTACLE}" \
+  ask_instances 30 "${database}" "${name}" "${instance}" blocker "${SQL_RELEASE_SLOTS};${SQL_FIND_SLOT_BLOCKER}" \
     "${instance}" progress "${SQL_PROGRESS}" "${instance}" peers "${SQL_LIST_PEERS}" \
-    | jq -nce 'input[] | select(.obstacle > "" or (.obstacle and has("progress") and .peers))'
+    | jq -nce 'input[] | select(.blocker > "" or (.blocker and has("progress") and .peers))'
 }
 
 # Renames an instance's Spock slots before its promotion, so that no subscriber can connect until it has been checked.
@@ -31,14 +31,14 @@ free_and_inspect_spock_slots() {
 # cannot be renamed. Any error after the renaming has begun exits the script.
 rename_slots_before_promotion() {
   local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
-  local database="${scope%%:*}" name facts fields obstacle progress peers earlier record sql
+  local database="${scope%%:*}" name facts fields blocker progress peers earlier record sql
   name=$(retry_once get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || abort
   if [[ -z "${name}" ]]; then return 0; fi
   facts=$(retry_once free_and_inspect_spock_slots "${database}" "${name}" "${instance}") || return
-  fields=$(jq -r '"\(.obstacle);\(.peers);\(.progress)"' <<<"${facts}") || abort
-  IFS=';' read -r obstacle peers progress <<<"${fields}"
-  if [[ -n "${obstacle}" ]]; then
-    warn "these scripts cannot check the replication slots of ${instance}, because ${obstacle}"
+  fields=$(jq -r '"\(.blocker);\(.peers);\(.progress)"' <<<"${facts}") || abort
+  IFS=';' read -r blocker peers progress <<<"${fields}"
+  if [[ -n "${blocker}" ]]; then
+    warn "these scripts cannot check the replication slots of ${instance}, because ${blocker}"
     return 1
   fi
   if [[ "${peers}" == '{}' ]]; then return 0; fi
@@ -49,7 +49,7 @@ rename_slots_before_promotion() {
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
   save_promotion_progress "${scope}" "${record}" || abort
-  sql=$(sql_park_slots is_replaying="${is_replaying}") || abort
+  sql=$(sql_rename_slots is_replaying="${is_replaying}") || abort
   sql+=$'\n'";${SQL_LIST_PEERS}"
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
@@ -116,7 +116,7 @@ make_promoted_node_writable() {
   # shellcheck disable=SC2034  # read by query_with_reconnect
   local RECONNECT_TO="${primary}" RECONNECT_UNTIL
   RECONNECT_UNTIL=$(get_deadline "${DEADLINE_FRESH}")
-  sql=$(sql_create_parked_slots peers="${missing}")
+  sql=$(sql_create_renamed_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet
   # Change: psql SELECT pg_create_logical_replication_slot(...)
   if [[ "${missing}" != '[]' ]]; then run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null; fi

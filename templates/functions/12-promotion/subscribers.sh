@@ -61,14 +61,14 @@ resume_subscribers() {
 # and of the nodes with an instance on this host.
 list_resumable_subscribers() {
   local database="$1" records="$2"
-  local description fields name instances deadline profiles plan
+  local description fields name instances deadline metadata plan
   description=$(get_database "${database}") || return
   fields=$(jq -r '"\([.instances[]?.id] | join(" "));\(.spec.database_name)"' <<<"${description}") || return
   IFS=';' read -r instances name <<<"${fields}"
   deadline=$(get_deadline "${DEADLINE_FRESH}") || return
   while true; do
-    profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${SQL_NODE_PROFILE}") || return
-    plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${profiles}") || return
+    metadata=$(ask_instances 30 "${database}" "${name}" "${instances}" node_metadata "${SQL_REPLICATION_METADATA}") || return
+    plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${metadata}") || return
     if [[ -z "${plan%%$'\n'*}" ]] || ! is_before_deadline "${deadline}"; then break; fi
     info "Waiting for the primary of ${plan%%$'\n'*} in database ${database}"
     sleep 2
@@ -100,7 +100,7 @@ resume_subscriber() {
     info "Resuming replication from ${scope} to ${peer}"
     correct_subscriber_position "$@"
   fi
-  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
+  sql=$(sql_restore_slot_name peer="${peer}" slot="${slot}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (the copy plan_recovery_<subscriber>, even if it is not given back)
   run query_instance "${database}" "${own}" "${name}" "${sql}"
@@ -149,7 +149,7 @@ record_skipped_commits() {
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
   record=$(get_promotion_progress "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
-    info "Checking the replication between ${scope} and ${peer} for gaps (skipped commits)"
+    info "Checking the replication between ${scope} and ${peer} for skipped commits"
     directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
       | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
     losses=$(query_each_in_parallel "${directions}" find_skipped_commits "${database}" "${name}") || status=$?

@@ -1,7 +1,7 @@
 # Supports replacing a host in a cluster that has kept its quorum. Phases 1 to 4 are not needed then. But the later
 # scripts expect the recovery ID that phase 4 writes to etcd, so that ID is written here instead.
 
-# Requires that the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
+# Exits unless the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
 # this also accepts a cluster that this plan has not restored. It then sets MUST_PUBLISH_RECOVERY_ID, which means that a
 # recovery ID still has to be written to etcd.
 require_cluster_with_quorum() {
@@ -27,7 +27,7 @@ require_cluster_with_quorum() {
 require_no_split_cluster() {
   local published="$1"
   local voters host other
-  load_host_entries
+  load_host_records
   voters=$(get_voters)
   probe_etcd_servers "${OTHER_SERVERS[*]}"
   for host in "${OTHER_SERVERS[@]}"; do

@@ -1,4 +1,4 @@
-# Requires that no rollback was interrupted on this host.
+# Exits unless no rollback was interrupted on this host.
 # Sets RUN_DIR, the directory for this recovery's state. A joining host has no etcd login yet, and so cannot read the
 # recovery's ID. It therefore reuses the directory of an unfinished attempt if there is one, and otherwise chooses a new
 # one.
@@ -17,11 +17,11 @@ has_joined() {
   [[ "${api_state}" == 'serving' ]]
 }
 
-# Requires that the cluster no longer has an entry for the joining host.
+# Exits unless the cluster no longer has an entry for the joining host.
 require_host_not_registered() {
   local host="$1"
   if is_registered "${host}"; then
-    die 78 "the cluster still has a host entry for ${host}" \
+    die 78 "the cluster still has a host record for ${host}" \
       "if ${host} has its data, run bash recover.sh there. If it is a new machine, ${REJOIN_ADVICE}"
   fi
 }

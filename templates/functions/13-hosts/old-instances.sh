@@ -2,7 +2,7 @@
 # directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
 # node.
 
-# Requires that no directory of a dropped database instance is a mount point.
+# Exits unless no directory of a dropped database instance is a mount point.
 require_no_instance_mount_points() {
   local directories
   directories=$(list_instance_directories)

@@ -1,9 +1,9 @@
 announce_returning_instances() {
-  local records consequences
+  local records effects
   records=$(read_etcd_database_state)
-  consequences=$(jq -r --arg host "${HOST}" \
+  effects=$(jq -r --arg host "${HOST}" \
     '.instances[] | select(.host == $host).scope | "\(.) keeps-instance:\($host) keeps its instance on \($host)"' <<<"${records}")
-  announce_planned_effects "${consequences}"
+  announce_planned_effects "${effects}"
   announce_restart_for_new_addresses
   announce_dropped_instances "${records}"
   announce_pending_promotions "${records}"

@@ -14,7 +14,7 @@ input as {$id, $spec, $instances} | input as $plan
   | {$name, $kept, lost: (map(.host) - $kept)})
 | {dropped: map(select(.lost != [])
     | (if .kept == [] then "" else "the instance of " end) + "\($id):\(.name) on \(.lost | unique_names | join(" and "))"),
-  consequences: [(.[] | "\($id):\(.name) " +
+  effects: [(.[] | "\($id):\(.name) " +
       if .name == $plan.rebuilt then "rebuilt:\(.lost | field) is made read-only, dumped to a file, and DROPPED on \(.lost | names)"
       elif .kept == [] then "dropped:\(.lost | field) is DROPPED, with any rows not yet replicated from \(.lost | names)"
       elif .lost != [] then

@@ -127,7 +127,7 @@ delete_database_through_api() {
 drop_lost_resources_from_etcd() {
   local database="$1"
   local healthy stored
-  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_RECORDS}")
   stored=$(get_control_plane_etcd_value "/resource_state/${database}" \
     | jq_keep_deletable_resources -c --argjson healthy "${healthy}")
   if [[ -z "${stored}" ]]; then return 0; fi

@@ -6,7 +6,7 @@
 # single update, after the surviving nodes have been compared, and after another check that those hosts are still down.
 # Reason: a refusal is harmless only before anything has been dropped, and a host can boot while the script is running.
 
-# Requires that the host to be removed is down, both by its ports and as the cluster sees it.
+# Exits unless the host to be removed is down, both by its ports and as the cluster sees it.
 # The API would also remove a running host, so the script checks this itself: once in the preflight checks, and again
 # before each removal.
 require_hosts_down() {
@@ -25,7 +25,7 @@ require_hosts_down() {
     fi
     # The API still lists a host as healthy for 30 s after the host has stopped.
     wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" \
-      "its Control Plane is still running somewhere: stop it" 'down|absent' probe_host_entry "${host}"
+      "its Control Plane is still running somewhere: stop it" 'down|absent' probe_host_record "${host}"
   done
 }
 
@@ -34,7 +34,7 @@ print_host_if_ports_closed() {
   probe_lost_host "${host}" | sed -n "s/^closed\$/${host}/p"
 }
 
-# Requires that every other host that is declared lost is down too.
+# Exits unless every other host that is declared lost is down too.
 # Hosts that have already been removed are skipped: this run takes nothing from them, and their replacements may already
 # be starting.
 require_other_hosts_down() {
@@ -74,7 +74,7 @@ probe_lost_host() {
 exit_if_host_removed() {
   local host="$1"
   local state members record
-  state=$(probe_host_entry "${host}")
+  state=$(probe_host_record "${host}")
   members=$(get_etcd_members_of_host "${host}")
   if [[ "${state}" != 'absent' || -n "${members}" ]]; then return 0; fi
   record=$(get_recovery_status_from_etcd)
@@ -88,10 +88,10 @@ select_lost_hosts() {
   local named_hosts="$1"
   jq -r --arg named "${named_hosts}" '
     $named / "," - [""] - map(select(.status.state | IN("unreachable", "unknown") | not).id) | unique[]' \
-    <<<"${HOST_ENTRIES}" | sort -V | paste -sd ,
+    <<<"${HOST_RECORDS}" | sort -V | paste -sd ,
 }
 
-# Requires that each database can drop its lost instances and has comparable survivors, and that an option names any
+# Exits unless each database can drop its lost instances and has comparable survivors, and that an option names any
 # database that would be deleted.
 # Finds the databases that have instances or services on the lost hosts, and validates all of their updates before the
 # first one is sent. Sets REMOVALS to the databases with a surviving node, and DELETIONS to those without.
@@ -138,7 +138,7 @@ plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local rebuilt
-  if ! is_true 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}"; then
+  if ! is_true 'any(has("etcd_mode"))' <<<"${HOST_RECORDS}"; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
@@ -217,7 +217,7 @@ wait_for_primaries() {
   fi
 }
 
-# Requires that each database that removing the host would update can be updated.
+# Exits unless each database that removing the host would update can be updated.
 # Since Control Plane 1.0, removing a host updates every database that can be modified. The removal would therefore hang
 # if any of those databases had a host that is down.
 require_removable_host() {
@@ -372,7 +372,7 @@ remove_host_from_cluster() {
   local host="$1"
   local state task=''
   clear_finished_removal_updates
-  state=$(probe_host_entry "${host}")
+  state=$(probe_host_record "${host}")
   if [[ "${state}" != 'absent' ]]; then
     # Earlier steps have already made changes, so if these checks fail, the script exits with 75 (try again) rather than
     # 78 (refused, nothing changed).
@@ -390,7 +390,7 @@ remove_host_from_cluster() {
     require_completed_task "the removal of ${host}"
   fi
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" "GET /v1/hosts/${host}/tasks says why" \
-    absent probe_host_entry "${host}"
+    absent probe_host_record "${host}"
   remove_etcd_member "${host}"
 }
 

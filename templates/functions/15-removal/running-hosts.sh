@@ -7,7 +7,7 @@
 # Reason: --replace says that the disk is lost, and the evidence contradicts that. A machine that merely answers at the
 # host's address does not contradict it, because the replacement may already be there.
 
-# Requires that the old machine of a host is not running, if that host is to lose database instances.
+# Exits unless the old machine of a host is not running, if that host is to lose database instances.
 # At a terminal, the confirmation prompt shows the same fact instead: see report_lost_hosts_still_up.
 require_old_machines_off() {
   local hosts="$1"

@@ -54,7 +54,7 @@ save_acceptance() {
   fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
     '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: .accepted_findings})"' <<<"${report}")
   read -r database ids record <<<"${fields}"
-  mark_approval_ids_used "${database}" "${ids}"
+  record_approval_ids_as_applied "${database}" "${ids}"
   # Change: etcdctl put plan-recovery/accepted/<database>
   run etcdctl_timed put "plan-recovery/accepted/${database}" <<<"${record}"
   if [[ "${ids}" == '[]' ]]; then return 0; fi

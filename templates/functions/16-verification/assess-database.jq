@@ -16,11 +16,11 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
 | [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
   | [subscription_rules($db; $provider)]] as $subscriptions
-| [obstacle_rules // (database_rules,
-    (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
+| [not_inspected_rules // (database_rules,
+    (.instances[] | if .state then instance_rules($db) else unreachable_instance_rules($db) end),
     (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
-    ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
-    (.gaps[] | gap_rules))] as $health
+    ($primaries[] | primary_rules($db), unreachable_provider_rules($db; $primaries)),
+    (.drift[] | drift_rules))] as $health
 
 # The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
 # only the health rules above.
@@ -50,11 +50,11 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
 | [select($is_comparable) | schema_rules($primaries)] as $schemas
 | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
-| ($basics + $readiness + [note_rules($notes)] + $schemas + $rows) as $all
+| ($basics + $readiness + [comparison_flag_rules($notes)] + $schemas + $rows) as $all
 | . + {
   findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
-  counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+  counts: (if .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
     ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
     ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
   actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],

@@ -5,7 +5,7 @@
 # findings may only be hidden.
 [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
 | ($id != "" and IN($id; ($given / ",")[])) as $is_given
-| (.obstacle != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete
+| (.blocker != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete
 | ([($before[] | select($is_incomplete or IN($current[]))), (select($is_given) | $current[])] | unique) as $accepted
 | .accepted_findings = $accepted
 | .findings[] |= (.is_accepted = IN(.identity; $accepted[]))

@@ -3,8 +3,8 @@
 # schemas, which are large, and which only compare_node_metadata_and_schemas needs.
 include "answers";
 
-input as $baseline | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
+input as $saved_metadata | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
 | (.instances[] |= (.has_schema = (.schema != null) | del(.schema)
     | if .spock then .spock |= {subscriptions, slots, idle_slots, syncing} else . end)),
-  {baseline: ($baseline // {}), profiles: INDEX($primaries[].spock | values; .node),
+  {saved_metadata: ($saved_metadata // {}), metadata: INDEX($primaries[].spock | values; .node),
     schemas: [$primaries[] | {node} + (.schema | values)]}

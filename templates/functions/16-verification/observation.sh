@@ -6,30 +6,30 @@
 # inspect_databases.
 gather_database_facts() {
   local database="$1" context="$2"
-  local description selection name baseline facts round answers='' bulk notes='' silent
+  local description selection name saved_metadata facts round answers='' bulk notes='' silent
   if ! description=$(get_database "${database}"); then
-    echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+    echo "{\"id\": \"${database}\", \"blocker\": \"unreadable\"}"
     return
   fi
   if [[ -e "plan-recovery/repairs/${database}" ]]; then
     notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
   fi
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
-  { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
+  { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
   # --skip-verification never applies to the check that lets a new node open to clients.
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then
-    echo "${facts}" '{"obstacle": "skipped"}'
+    echo "${facts}" '{"blocker": "skipped"}'
     return
   elif ! can_query_database - <<<"${description}"; then
-    echo "${facts}" '{"obstacle": "elsewhere"}'
+    echo "${facts}" '{"blocker": "elsewhere"}'
     return
   fi
 
   for round in states probes arrivals; do
     answers+=$(run_verification_query_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
   done
-  baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
-  selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
+  saved_metadata=$(base64 -d <<<"${saved_metadata}" | gzip -cdf) || return
+  selection=$(jq_merge_answers -nc <<<"${saved_metadata:-null} ${facts} ${answers}") || return
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
   compare_node_metadata_and_schemas "${database}" "${bulk}" || return
@@ -48,7 +48,7 @@ run_verification_query_round() {
     case "${subject}" in
       state) sql="${SQL_INSTANCE_STATE}" ;;
       readiness) sql="${SQL_INSTANCE_READINESS}" ;;
-      spock) sql="${SQL_NODE_PROFILE}" ;;
+      spock) sql="${SQL_REPLICATION_METADATA}" ;;
       progress | received) sql="${SQL_PROGRESS}" ;;
       sync_event)
         # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
@@ -82,9 +82,9 @@ run_verification_query_round() {
 # the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
 compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
-  local gaps differences id
-  gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
-  echo "{\"gaps\": ${gaps}}"
+  local drift differences id
+  drift=$(jq_find_metadata_drift -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  echo "{\"drift\": ${drift}}"
   if [[ -z "${differences}" ]]; then return 0; fi
   id=$(get_approval_id "${database}" "${differences}") || return
   jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"

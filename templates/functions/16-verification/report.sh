@@ -18,7 +18,7 @@ report_databases() {
   add_to_summary "${summary}"
 }
 
-# Requires that every database has been verified as healthy.
+# Exits unless every database has been verified as healthy.
 require_healthy_databases() {
   local reports="$1"
   local lists broken unverified unfinished

@@ -18,15 +18,15 @@ def quoted: "\u0027\(.)\u0027";
 def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
 def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
-def obstacle_rules:
-  rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
-  rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
+def not_inspected_rules:
+  rule("skipped"; "excused"; .blocker == "skipped"; "skipped with --skip-verification"; empty),
+  rule("elsewhere"; "unknown"; .blocker == "elsewhere";
     "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
-  rule("unreadable"; "unknown"; .obstacle == "unreadable";
+  rule("unreadable"; "unknown"; .blocker == "unreadable";
     "could not read it from the API"; "check the Control Plane log"),
-  rule("inspection-failed"; "unknown"; .obstacle == "failed";
+  rule("inspection-failed"; "unknown"; .blocker == "failed";
     "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
-  rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
+  rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
 # Since Control Plane 0.11, a stopped instance makes its database degraded.
 def database_rules:
@@ -37,7 +37,7 @@ def database_rules:
   (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
     "service \(.id) is \(.state)"; "check its log on \(.host)"));
 
-def silent_instance_rules($db): first(
+def unreachable_instance_rules($db): first(
   rule("quarantined"; "broken"; .is_quarantined;
     "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
   rule("stopped"; "excused"; IN(.id; $db.stopped[]?); "\(.id) was stopped on purpose"; "start it when you need it"),
@@ -114,7 +114,7 @@ def subscription_rules($db; $provider):
     rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
       "\($it) is missing"; "update the database"),
     rule("replication-unknown"; "unknown"; can_test_replication($provider) | not; "could not test \($it)"; empty),
-    rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
+    rule("slot-new_name"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
       "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
     rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
       "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
@@ -146,7 +146,7 @@ def subscription_rules($db; $provider):
 
 # A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
 # report whether their subscriptions to it are down.
-def silent_provider_rules($db; $primaries): .node as $to
+def unreachable_provider_rules($db; $primaries): .node as $to
   | .progress // {} | to_entries[] | .key as $from
   | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
   | select(all($db.instances[] | select(.node == $from); IN(.id; $db.stopped[]?, $db.run.failed_before[])) | not)
@@ -154,9 +154,9 @@ def silent_provider_rules($db; $primaries): .node as $to
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
 # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node:
-# see jq_find_gaps. The script waits and checks again, because a replicated DDL statement may still be on its way.
+# see jq_find_metadata_drift. The script waits and checks again, because a replicated DDL statement may still be on its way.
 # If rebuilding the node has caused the problem, waiting can help only for a missing table.
-def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
+def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
 # These rules check that a database which is healthy now would also survive the next failure without loss.
@@ -221,7 +221,7 @@ def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
   | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
     "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
 
-def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 

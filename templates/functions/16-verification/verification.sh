@@ -30,7 +30,7 @@ assess_databases() {
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
     advice=$(describe_unknown_database "${database}")
-    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
+    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, blocker: "not in backup", $advice}' \
       | jq_assess_database -sc
   done
 }
@@ -99,7 +99,7 @@ inspect_database() {
     echo "${report}"
   else
     log "Could not inspect database ${database}. The facts so far: ${facts//$'\n'/ }"
-    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"failed\"}"
+    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"blocker\": \"failed\"}"
   fi
 }
 
@@ -142,7 +142,7 @@ accept_schema_differences() {
   read -r id differences <<<"${approval}"
   # Change: etcdctl put plan-recovery/schemas/<database>
   base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
-  mark_approval_ids_used "${database}" "[\"${id}\"]"
+  record_approval_ids_as_applied "${database}" "[\"${id}\"]"
 }
 
 # Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at

@@ -30,7 +30,7 @@ def list_reset_services($hosts):
 
 # Updates the database's progress record for the nodes that $request adds. The record lists which nodes are
 # copied, which are closed to clients, and which still need a first backup.
-def note_new_nodes($request):
+def record_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
   .copied |= earlier + [$new[].name]
@@ -75,7 +75,7 @@ def addition:
   | ($hosts - (.request | placed_hosts)) as $absent
   | ([$goal, $request | .spec | [(.nodes | map(.host_ids)), .services // []]]
     | if .[0] == .[1] then $hosts else [] end) as $complete
-  | (.record | .hosts[$absent[]].is_being_added = true | note_new_nodes($request)) as $record_before
+  | (.record | .hosts[$absent[]].is_being_added = true | record_new_nodes($request)) as $record_before
   | {action: "add", kind: "addition", is_forced: needs_forced_update, $request, $hosts, $record_before,
     is_sent: is_sent("addition"; $request),
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"

@@ -26,7 +26,7 @@ def half_added_hosts:
 
 # Returns the hosts that must rejoin before any lost node can be added. That applies only if the database's name
 # is not valid in a slot name. Older Control Planes can then add nodes only while the database has a single node,
-# so all lost nodes have to be added in one update: see jq_list_obstacles.
+# so all lost nodes have to be added in one update: see jq_list_rebuild_blockers.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));

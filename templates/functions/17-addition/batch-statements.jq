@@ -1,5 +1,5 @@
 # Prints the SQL that gives a rebuilt $node what it lacks, such as replication sets or their tables. Reads the list of
-# differences from jq_find_gaps, and selects those that are of $kinds and need no operator's decision. Each output line
+# differences from jq_find_metadata_drift, and selects those that are of $kinds and need no operator's decision. Each output line
 # has the node on which to run the SQL, and the SQL as a JSON string.
 # Statements for tables are batched, up to 50 at a time. Any other statement runs alone, because it may be slow or fail.
 # Each batch restores the user's search path, which row filters and extensions need. That is safe, because the

@@ -49,17 +49,17 @@ wait_for_initial_sync() {
 # each node's replication sets, subscriptions and sequences to profiles-NODE.json.
 probe_initial_sync() {
   local database="$1" node="$2"
-  local profiles_file="${SCRATCH}/profiles-${node}.json"
+  local metadata_file="${SCRATCH}/metadata-${node}.json"
   get_node_replication_metadata "${database}" "${SCRATCH}/completion.json" \
-    | add_saved_metadata "${database}" "${node}" >"${profiles_file}" \
-    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}"
+    | add_saved_metadata "${database}" "${node}" >"${metadata_file}" \
+    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${metadata_file}"
 }
 
 # Prints the result of a jq filter on profiles-NODE.json, where probe_initial_sync has saved the replication sets,
 # subscriptions and sequences of all nodes of the database.
 read_node_metadata() {
   local node="$1" filter="$2"
-  jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
+  jq -r "${filter}" "${SCRATCH}/metadata-${node}.json"
 }
 
 # Runs SQL on the primary of the `target` node. That primary is looked up in the metadata that was saved for `node`, the
@@ -68,7 +68,7 @@ change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
-  instance=$(read_node_metadata "${node}" ".profiles[\"${target}\"].instance") || return
+  instance=$(read_node_metadata "${node}" ".metadata[\"${target}\"].instance") || return
   run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
@@ -77,10 +77,10 @@ change_node() {
 # state.
 mark_node_as_rebuilt() {
   local database="$1" node="$2" expected="${3:-ready}"
-  local baseline
-  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/profiles-${node}.json")
-  if [[ -z "${baseline}" ]]; then return 0; fi
-  store_node_metadata_in_etcd "${database}" <<<"${baseline}"
+  local saved_metadata
+  saved_metadata=$(jq_mark_as_rebuilt -c "${SCRATCH}/metadata-${node}.json")
+  if [[ -z "${saved_metadata}" ]]; then return 0; fi
+  store_node_metadata_in_etcd "${database}" <<<"${saved_metadata}"
   wait_for_initial_sync "${database}" "${node}" "${expected}"
 }
 
@@ -90,7 +90,7 @@ mark_node_as_rebuilt() {
 create_missing_objects() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
-  batches=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
+  batches=$(jq_find_metadata_drift -c "${SCRATCH}/metadata-${node}.json" \
     | jq_batch_statements -r --arg node "${node}" --arg kinds "${kinds}")
   if [[ -z "${batches}" ]]; then return 0; fi
   while read -r target sql; do
@@ -116,8 +116,8 @@ warn_failed_statement() {
 copy_custom_set_tables() {
   local database="$1" node="$2"
   local order source providers provider sql
-  order=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
-    | jq_plan_table_copy -nc "${SCRATCH}/profiles-${node}.json" -)
+  order=$(jq_find_metadata_drift -c "${SCRATCH}/metadata-${node}.json" \
+    | jq_plan_table_copy -nc "${SCRATCH}/metadata-${node}.json" -)
   if [[ -n "${order}" ]]; then
     source=$(jq -r .source <<<"${order}")
     providers=$(jq -r '.others[]' <<<"${order}")
@@ -131,14 +131,14 @@ copy_custom_set_tables() {
     change_node "${database}" "${node}" "${node}" "${sql}"
     wait_for_table_copies "${database}" "${node}"
   fi
-  if is_true '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json"; then
+  if is_true '.metadata[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/metadata-${node}.json"; then
     return 0
   fi
   create_missing_objects "${database}" "${node}" subscription
   sql="${SQL_ENABLE_SUBSCRIPTIONS}"
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
   change_node "${database}" "${node}" "${node}" "${sql}"
-  providers=$(read_node_metadata "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
+  providers=$(read_node_metadata "${node}" '.metadata[.rebuilt].subscriptions | keys[]')
   for provider in ${providers}; do wait_for_subscriber "${database}" "${node}" "${node}" "${provider}"; done
 }
 
@@ -167,7 +167,7 @@ probe_table_copies() {
   echo "${state}"
   if [[ "${state}" != 'copying '* ]]; then return 0; fi
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
-  source=$(read_node_metadata "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance') || return
+  source=$(read_node_metadata "${node}" '.metadata[.metadata[.rebuilt].source // .rebuilt].instance') || return
   restart_table_copies "${database}" "${node}" "${name}" || return
   commit_empty_transaction "${database}" "${source}" "${name}"
 }
@@ -175,7 +175,7 @@ probe_table_copies() {
 restart_table_copies() {
   local database="$1" node="$2" database_name="$3"
   local instance sql tables
-  instance=$(read_node_metadata "${node}" '.profiles[.rebuilt].instance') || return
+  instance=$(read_node_metadata "${node}" '.metadata[.rebuilt].instance') || return
   # Rarely: Spock has failed to copy a table
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
   sql="${SQL_RUN_AS_OWNER}${SQL_RESTART_TABLE_COPIES}"
@@ -191,8 +191,8 @@ wait_for_subscriber() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
   local name from to restart
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  from=$(read_node_metadata "${node}" ".profiles[\"${provider}\"].instance")
-  to=$(read_node_metadata "${node}" ".profiles[\"${subscriber}\"].instance")
+  from=$(read_node_metadata "${node}" ".metadata[\"${provider}\"].instance")
+  to=$(read_node_metadata "${node}" ".metadata[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
     restart=$(describe_how_to_restart_instance "${to}")
     die 75 "${database}:${subscriber} does not catch up with ${provider}" \
@@ -203,7 +203,7 @@ wait_for_subscriber() {
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
-  sequences=$(jq_plan_sequences -c "${SCRATCH}/profiles-${node}.json")
+  sequences=$(jq_plan_sequences -c "${SCRATCH}/metadata-${node}.json")
   if [[ -z "${sequences}" ]]; then return 0; fi
   while read -r sequence; do
     # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
@@ -216,7 +216,7 @@ restore_sequences() {
 
 refresh_materialized_views() {
   local database="$1" node="$2"
-  if is_true '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json"; then
+  if is_true '.metadata[.rebuilt].views | all(.is_populated)' "${SCRATCH}/metadata-${node}.json"; then
     return 0
   fi
   info "Refreshing the materialized views of ${node} in database ${database}"
@@ -227,7 +227,7 @@ refresh_materialized_views() {
 report_uncopied_data() {
   local database="$1" node="$2"
   local findings kind text
-  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/profiles-${node}.json")
+  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/metadata-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
     warn "database ${database}: ${text}"
@@ -243,7 +243,7 @@ report_uncopied_data() {
 repair_rows_of_copied_nodes() {
   local database="$1" copied="$2"
   local node sources option status=0
-  sources=$(for node in ${copied}; do read_node_metadata "${node}" '.profiles[.rebuilt].source | values'; done)
+  sources=$(for node in ${copied}; do read_node_metadata "${node}" '.metadata[.rebuilt].source | values'; done)
   if [[ -n "${sources}" ]]; then run_repair_script "${database}" --apply || status=$?; fi
   if ((status == 0)); then return 0; fi
   option=$(get_open_node_option "${database}" "${copied}")

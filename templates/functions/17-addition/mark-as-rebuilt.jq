@@ -2,5 +2,5 @@
 # baseline (that metadata as of the last backup). If the copied node has no entry in the baseline, prints the baseline
 # with a placeholder whose Postgres system identifier matches no node. The node that it was copied from gets an entry
 # too, because a baseline is ignored unless some node's system identifier matches.
-.profiles[.rebuilt].source as $source | select($source and .baseline[.rebuilt] == null)
-| {($source): (.profiles[$source] | {system})} + .baseline + {(.rebuilt): {system: "unknown"}}
+.metadata[.rebuilt].source as $source | select($source and .saved_metadata[.rebuilt] == null)
+| {($source): (.metadata[$source] | {system})} + .saved_metadata + {(.rebuilt): {system: "unknown"}}

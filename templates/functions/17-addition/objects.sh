@@ -6,13 +6,13 @@
 # which describe its schema, settings and grants (see SQL_DESCRIBE_INSTANCE). Fails if a node does not answer.
 add_schema_objects() {
   local database="$1" database_name="$2"
-  local profiles instances
-  profiles=$(cat) || return
-  instances=$(jq -r '.[].instance' <<<"${profiles}") || return
+  local metadata instances
+  metadata=$(cat) || return
+  instances=$(jq -r '.[].instance' <<<"${metadata}") || return
   ask_instances 60 "${database}" "${database_name}" "${instances}" schema "${SQL_DESCRIBE_SCHEMA}" \
-    "${instances}" objects "${SQL_DESCRIBE_INSTANCE}" | jq -ce --slurpfile profiles /dev/fd/4 '
+    "${instances}" objects "${SQL_DESCRIBE_INSTANCE}" | jq -ce --slurpfile metadata /dev/fd/4 '
       select(all(.schema and .objects)) | map_values(.schema.digests + .objects) as $objects
-      | $profiles[0] | map_values(.objects = $objects[.instance])' 4<<<"${profiles}"
+      | $metadata[0] | map_values(.objects = $objects[.instance])' 4<<<"${metadata}"
 }
 
 # Prints a line for each schema object, setting or grant that is missing or different on a copied node: see
@@ -21,14 +21,14 @@ compare_schema_objects() {
   local database="$1" node="$2"
   local name
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  read_node_metadata "${node}" .profiles | add_schema_objects "${database}" "${name}" \
+  read_node_metadata "${node}" .metadata | add_schema_objects "${database}" "${name}" \
     | add_saved_metadata "${database}" "${node}" | jq_compare_objects -c \
     || die 75 "could not compare ${database}:${node} with its source" 'run this script again'
 }
 
 is_copied_node() {
   local node="$1"
-  is_true '.profiles[.profiles[.rebuilt].source // ""]' "${SCRATCH}/profiles-${node}.json"
+  is_true '.metadata[.metadata[.rebuilt].source // ""]' "${SCRATCH}/metadata-${node}.json"
 }
 
 restore_settings_and_grants() {
@@ -67,22 +67,22 @@ report_missing_objects() {
 # state.
 save_node_metadata() {
   local database="$1"
-  local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
+  local database_file="${SCRATCH}/metadata-database.json" name metadata drift saved_metadata
   get_database "${database}" >"${database_file}" || return
   can_query_database "${database_file}" || return 0
   name=$(jq -r .spec.database_name "${database_file}") || return
-  profiles=$(get_node_replication_metadata "${database}" "${database_file}" \
+  metadata=$(get_node_replication_metadata "${database}" "${database_file}" \
     | add_schema_objects "${database}" "${name}" \
     | add_saved_metadata "${database}") || return
-  is_true '.profiles != {}' <<<"${profiles}" || return
-  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
-  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
-  if [[ -z "${baseline}" ]]; then return 0; fi
-  store_node_metadata_in_etcd "${database}" <<<"${baseline}" || return
+  is_true '.metadata != {}' <<<"${metadata}" || return
+  drift=$(jq_find_metadata_drift -c <<<"${metadata}") || return
+  saved_metadata=$(jq_merge_saved_metadata -nc <<<"${metadata} ${drift}") || return
+  if [[ -z "${saved_metadata}" ]]; then return 0; fi
+  store_node_metadata_in_etcd "${database}" <<<"${saved_metadata}" || return
   # Tell the backup script that the saved metadata has changed, unless only sequences that feed a column have advanced.
   # Such sequences advance all the time, and their position can be recovered from the values in the column.
-  if is_true -n '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
-    <<<"${profiles} ${baseline}"; then
-    : >"${SCRATCH}/changed-baseline"
+  if is_true -n '[input.saved_metadata, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
+    <<<"${metadata} ${saved_metadata}"; then
+    : >"${SCRATCH}/changed-metadata"
   fi
 }

@@ -4,10 +4,10 @@
 #   source, others       the node that it was copied from, and its other providers
 #   subscription, sets   its subscription to the source, and the sets that this subscription lacks
 #   tables               the tables that only those sets replicate. Partitions are copied with their parent
-input as {$profiles, $rebuilt} | $profiles[$rebuilt] as {$source, $subscriptions, $tables}
+input as {$metadata, $rebuilt} | $metadata[$rebuilt] as {$source, $subscriptions, $tables}
 | [input[] | select(.kind == "subscription" and .node == $rebuilt and .provider == $source).set] as $sets
 | select($sets != []) | $subscriptions[$source] as $subscription
 | {$source, others: (($subscriptions | keys) - [$source]), subscription: $subscription.name, $sets,
-  tables: [$profiles[$source] | .partitions as $partitions | .tables | to_entries[]
+  tables: [$metadata[$source] | .partitions as $partitions | .tables | to_entries[]
     | select($tables[.key] and ($partitions[.key] | not))
     | select(IN(.value[].set; $sets[]) and (IN(.value[].set; $subscription.sets[]) | not)).key]}

@@ -1,6 +1,6 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Requires that the instances whose data is missing here can be removed, and that an option names any database that
+# Exits unless the instances whose data is missing here can be removed, and that an option names any database that
 # would be deleted.
 # If this host has a new disk, the Control Plane still lists the instances that were on the old one, and rebuilds them
 # only after they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the
@@ -141,10 +141,10 @@ describe_host_addition_plan() {
 }
 
 announce_host_additions() {
-  local database consequences unchecked withdrawn=''
+  local database effects unchecked withdrawn=''
   for database in "${ADDITIONS[@]}"; do
-    consequences=$(read_addition_plan "${database}" . | jq_list_addition_consequences -r --arg id "${database}")
-    announce_planned_effects "${consequences}"
+    effects=$(read_addition_plan "${database}" . | jq_list_addition_effects -r --arg id "${database}")
+    announce_planned_effects "${effects}"
     announce_task_cancellation "${database}"
     unchecked=$(read_addition_plan "${database}" '[.actions[] | select(.is_unchecked).nodes] | last // [] | join(", ")')
     if [[ -n "${unchecked}" ]]; then add_irreversible_effect "opening ${database}:${unchecked//, /, ${database}:} unchecked"; fi
@@ -190,7 +190,7 @@ require_source_node() {
   fi
 }
 
-# Requires that new nodes can be closed to clients, or that writes are paused.
+# Exits unless new nodes can be closed to clients, or that writes are paused.
 # A new node accepts writes before its peers subscribe to it, and those rows never replicate. The argument lists the
 # databases that are restored from a backup and then get further nodes.
 require_no_writes_to_new_nodes() {

@@ -35,7 +35,7 @@ record_unchecked_nodes() {
 }
 
 # Adds to the confirmation prompt that --open-node applies to a node that is restored from its backups. For a copied
-# node, jq_list_addition_consequences does that.
+# node, jq_list_addition_effects does that.
 announce_unchecked_restored_node() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

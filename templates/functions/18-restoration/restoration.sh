@@ -1,4 +1,4 @@
-# Requires that each database to be restored has backups of its source node.
+# Exits unless each database to be restored has backups of its source node.
 # Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
 #   order.json      the restore request from etcd: see save_database_restore_request
 #   attempts.json   variants of the old spec with different repositories, one per line, in the order to try them
@@ -44,7 +44,7 @@ plan_restore_attempts() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local unreachable problem
-  jq_choose_versions -nc "${directory}/order.json" - <<<"${HOST_ENTRIES}" >"${directory}/revised.json"
+  jq_choose_versions -nc "${directory}/order.json" - <<<"${HOST_RECORDS}" >"${directory}/revised.json"
   problem=$(jq -r '.problem // empty' "${directory}/revised.json")
   if [[ -n "${problem}" ]]; then
     die 78 "database ${database} cannot be restored: ${problem}" \
@@ -60,7 +60,7 @@ plan_restore_attempts() {
 build_creation_request() {
   local database="$1" node="$2"
   local healthy now is_closing=true
-  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_RECORDS}")
   now=$(date -u +%Y%m%d-%H%M%S)
   if [[ -n "${OPTIONS['--writes-paused']:-}" ]]; then is_closing=false; fi
   jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
@@ -81,10 +81,10 @@ add_restore_script() {
     "${request_file}"
 }
 
-describe_restoration() {
+describe_database_restore() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  jq_describe_restoration -r "${directory}/creation.json"
+  jq_describe_database_restore -r "${directory}/creation.json"
 }
 
 restore_from_repository() {
@@ -155,7 +155,7 @@ try_restore_from_each_repository() {
   for revised in "${attempts[@]}"; do
     build_creation_request "${database}" "${node}" <<<"${revised}" >"${directory}/creation.json"
     if [[ -n "${RESTORE_FAILURE:-}" ]]; then
-      description=$(describe_restoration "${database}")
+      description=$(describe_database_restore "${database}")
       warn "the restore of ${database} failed: ${RESTORE_FAILURE}"
       info "${description}"
     fi

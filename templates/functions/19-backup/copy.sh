@@ -21,7 +21,7 @@ encrypt_backup() {
   remove_partial_backup
 }
 
-# Requires that age can encrypt to the inventory's recipients.
+# Exits unless age can encrypt to the inventory's recipients.
 require_valid_recipients() {
   local error status=0
   require_commands age

@@ -1,6 +1,6 @@
 # Writes backups. An archive is built in snapshots/.partial, and gets its final name once it is verified and on disk.
 
-# Requires that this host's etcd member has a leader. Without a leader, etcd accepts no login. Also points etcdctl at
+# Exits unless this host's etcd member has a leader. Without a leader, etcd accepts no login. Also points etcdctl at
 # that member.
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
@@ -40,7 +40,7 @@ is_listed_in_fstab() {
   is_successful '^1 ($|.*(no such file|parse error))' findmnt --fstab --mountpoint "${directory}"
 }
 
-# Requires that the disk has room for another backup.
+# Exits unless the disk has room for another backup.
 # The leftovers of an interrupted backup may be what fills the disk. If there are any, create_backup removes them first,
 # and checks the space then.
 require_room_for_backup() {
@@ -52,7 +52,7 @@ require_backup_disk() {
   require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
 
-# Requires that no other backup or rehearsal is running here. Takes a lock that keeps other backups and rehearsals
+# Exits unless no other backup or rehearsal is running here. Takes a lock that keeps other backups and rehearsals
 # (restore tests) from starting. On a host's very first backup, the directory to lock does not exist yet.
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi

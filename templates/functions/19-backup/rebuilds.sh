@@ -6,37 +6,37 @@
 check_nodes_can_be_rebuilt() {
   local key database result needs figures=''
   UNREBUILDABLE='' DOUBTFUL=''
-  read_host_entries || HOST_ENTRIES='[]'
+  read_host_records || HOST_RECORDS='[]'
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
-    if ! result=$(get_node_rebuild_obstacles "${database}"); then
+    if ! result=$(get_node_rebuild_blockers "${database}"); then
       warn "could not check whether a node of database ${database} could be rebuilt"
       DOUBTFUL+="${DOUBTFUL:+, }${database}"
       continue
     fi
-    warn_of_node_copy_obstacles "${database}" <<<"${result}"
+    warn_of_node_copy_blockers "${database}" <<<"${result}"
     if is_true 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}"; then
       warn "upgrade database ${database} to Spock 5.0.13 or later. Its version can discard transactions, or apply them twice"
     fi
     warn_of_unsafe_failover "${database}" "${SCRATCH}/rehearsed.json"
-    if is_true 'any(.obstacles[]; .is_blocking)' <<<"${result}"; then
+    if is_true 'any(.blockers[]; .is_blocking)' <<<"${result}"; then
       UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
-    elif is_true '.obstacles[0]' <<<"${result}"; then
+    elif is_true '.blockers[0]' <<<"${result}"; then
       DOUBTFUL+="${DOUBTFUL:+, }${database}"
     elif is_true '.needs[0]' <<<"${result}"; then
       needs=$(jq -r '.needs | join(", ")' <<<"${result}")
       info "Database ${database} can be rebuilt on a host with ${needs}"
     fi
-    figures+="${database} $(jq -r '.obstacles | "\(map(select(.is_blocking)) | length) \(length)"' <<<"${result}")"$'\n'
+    figures+="${database} $(jq -r '.blockers | "\(map(select(.is_blocking)) | length) \(length)"' <<<"${result}")"$'\n'
   done
   run mkdir -p -- plan-recovery
   printf '%s' "${figures}" | run write_file plan-recovery/obstacles
 }
 
 # Prints the problems that could prevent rebuilding any one node of a database from the others (see
-# get_node_copy_obstacles), or fails.
-get_node_rebuild_obstacles() {
+# get_node_copy_blockers), or fails.
+get_node_rebuild_blockers() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors
   get_database "${database}" >"${database_file}" || return
@@ -44,7 +44,7 @@ get_node_rebuild_obstacles() {
   if is_true '.spec | .locale and any(., .nodes[]; .backup_config)' "${database_file}"; then
     warn "database ${database} has a locale, so --restore-database could not restore it: see errors.md"
   fi
-  get_node_copy_obstacles "${database_file}" "${database_file}" "${survivors}"
+  get_node_copy_blockers "${database_file}" "${database_file}" "${survivors}"
 }
 
 # Warns if spock.failover_slots_database is not set, because a failover may then skip a primary's last commits. The

@@ -1,7 +1,7 @@
 # The rehearsal is a restore test: it restores the newest archive in a separate directory, and compares the result with
 # the running cluster.
 
-# Requires that no other backup or rehearsal is running here, and that the disk for backups responds.
+# Exits unless no other backup or rehearsal is running here, and that the disk for backups responds.
 # From here on, any failure is recorded, because watch.sh would otherwise keep reporting the last success.
 begin_rehearsal() {
   lock_backups
@@ -31,7 +31,7 @@ fail_rehearsal() {
 
 remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
 
-# Requires that every voting member is a server of the inventory.
+# Exits unless every voting member is a server of the inventory.
 require_known_voters() {
   local voters voter
   if ! voters=$(get_known_voters "${PEER_URL}"); then

@@ -1,7 +1,7 @@
 # Installs the systemd timers for backups and rehearsals (restore tests). The units are named after the directory in
 # which the scripts are installed.
 
-# Requires that one of /usr/local/lib, /opt and /var/lib is writable.
+# Exits unless one of /usr/local/lib, /opt and /var/lib is writable.
 # Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only. A
 # hardened host may mount a directory with noexec, which would stop the bundled tools.
 get_install_directory() {
@@ -25,14 +25,14 @@ can_run_bundled_tools_in() {
   ! is_listed noexec "${options}"
 }
 
-# Requires that /etc/systemd/system is writable.
+# Exits unless /etc/systemd/system is writable.
 require_writable_unit_directory() {
   local existing
   existing=$(get_nearest_existing_directory /etc/systemd/system)
   if [[ ! -w "${existing}" ]]; then die 78 '/etc/systemd/system is read-only' 'use the cron lines in RUNBOOK.md'; fi
 }
 
-# Requires that the bundle has its backup, rehearsal and monitoring scripts.
+# Exits unless the bundle has its backup, rehearsal and monitoring scripts.
 require_timer_scripts() {
   local script
   for script in "${SELF%/*}"/{backup,rehearse,watch}.sh; do

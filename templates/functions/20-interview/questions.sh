@@ -61,13 +61,13 @@ list_unreachable_hosts() {
 # The inventory describes a loss of quorum, so it does not apply to such a cluster.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate earlier groups group hosts answers answer
+  local host decision earlier groups group hosts answers answer
   local -a open=() questions
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the effects."
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
@@ -87,8 +87,8 @@ ask_about_lost_hosts() {
       answers=$(ask_about_lost_host "${hosts}" "${reattachable}")
     fi
     for answer in ${answers}; do
-      host="${answer%=*}" fate="${answer#*=}"
-      if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+      host="${answer%=*}" decision="${answer#*=}"
+      if [[ "${decision}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${decision}" "${host}"; fi
     done
   done
 }
@@ -96,11 +96,11 @@ ask_about_lost_hosts() {
 # Asks until the answer is valid, and prints HOST=FATE.
 ask_about_lost_host() {
   local host="$1" reattachable="$2"
-  local fate
-  local -a fates=(return replace retire)
-  if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-  fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
-  echo "${host}=${fate}"
+  local decision
+  local -a decisions=(return replace retire)
+  if is_listed "${host}" "${reattachable}"; then decisions+=(reattach); fi
+  decision=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${decisions[@]}")
+  echo "${host}=${decision}"
 }
 
 # Asks whether a network partition can be ruled out. Only a typed no rules it out, even if an earlier run got that answer,

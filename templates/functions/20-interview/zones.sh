@@ -4,27 +4,27 @@
 # Asks until the answer is valid. Prints HOST=FATE for each host.
 ask_about_lost_zone() {
   local zone="$1" hosts="$2" reattachable="$3"
-  local default typed fates
+  local default typed decisions
   default=$(format_zone_decisions "${hosts}")
   while true; do
     typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
-    fates=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
-    if [[ -n "${fates}" ]]; then break; fi
+    decisions=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
+    if [[ -n "${decisions}" ]]; then break; fi
     info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
   done
-  echo "${fates}"
+  echo "${decisions}"
 }
 
 # Prints the answer that keeps the earlier decisions about these hosts.
 format_zone_decisions() {
   local hosts="$1"
-  local host fate usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
+  local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
   for host in ${hosts}; do
     if [[ "${LOST_HOST_ACTION_OF["${host}"]:-return}" != "${usual}" ]]; then usual='return'; fi
   done
   for host in ${hosts}; do
-    fate="${LOST_HOST_ACTION_OF["${host}"]:-return}"
-    if [[ "${fate}" != "${usual}" ]]; then exceptions+=" ${host}=${fate}"; fi
+    decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"
+    if [[ "${decision}" != "${usual}" ]]; then exceptions+=" ${host}=${decision}"; fi
   done
   echo "${usual}${exceptions}"
 }
@@ -33,19 +33,19 @@ format_zone_decisions() {
 # hosts keep their earlier decisions. Only a single server can be reattached, so that word is valid only in an exception.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"
-  local word host fate usual=''
+  local word host decision usual=''
   local -a words
   local -A exception_of=()
   read -ra words <<<"${typed//,/ }"
   for word in "${words[@]}"; do
-    host="${word%%=*}" fate="${word#*=}"
+    host="${word%%=*}" decision="${word#*=}"
     if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
       usual="${word}"
     elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
       return 0
-    elif is_one_of "${fate}" return replace retire \
-      || { [[ "${fate}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
-      exception_of["${host}"]="${fate}"
+    elif is_one_of "${decision}" return replace retire \
+      || { [[ "${decision}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
+      exception_of["${host}"]="${decision}"
     else
       return 0
     fi

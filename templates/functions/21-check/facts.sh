@@ -151,7 +151,7 @@ read_state_to_restore() (
 
 # If the survey has found a leader on another server, notes the revision at which this host was cut off from it. The check
 # cannot save that evidence on disk, so phase 1 does.
-note_evidence_of_partition() {
+record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
     echo "${REVISION_OF["${HOST}"]}"

@@ -123,7 +123,7 @@ describe.each([
     expect([...new Set(unmentioned)]).toEqual([]);
   });
 
-  test('the comment of every preflight check begins with "Requires that ..."', () => {
+  test('the comment of every preflight check begins with "Exits unless ..."', () => {
     const checks = scripts.flatMap(({ text }) => listChecks(indexFunctions(locateSections(text))));
     const names = checks.filter(({ requirement }) => requirement === '').map(({ name }) => name);
     expect(checks.length).toBeGreaterThan(100);

@@ -76,7 +76,7 @@ test('every shared function is shown once, and every link to one leads to a scri
 test.each([
   [
     /quorum, on the usual path/u,
-    ['require_quorum_lost', 'revive_swarm', 'block_unsafe_promotions'],
+    ['require_quorum_lost', 'force_new_swarm_cluster', 'block_unsafe_promotions'],
   ],
   [/quorum, on other paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
   [/promotion, on the usual path/u, ['lift_promotion_holds']],
@@ -209,7 +209,7 @@ test('a check is shown by its sentence, and a step says if it cannot be undone',
     '- [the operator confirms that each unreachable server is off](s-1/1-prepare.sh#require_fencing) (prepare)',
   );
   expect(sheet).toContain(
-    '1. If the Swarm has no leader: Revive the Swarm with s-1 as its only manager. **Cannot be undone.**',
+    '1. If the Swarm has no leader: Force a new Swarm cluster with s-1 as its only manager. **Cannot be undone.**',
   );
   expect(sheet).toContain('1. Stop control-plane\\_s-1.\n');
 });

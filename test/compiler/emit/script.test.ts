@@ -148,7 +148,12 @@ test('the contents list the chapters in the order in which they follow the main 
   const chapters = ['Steps', 'Checks', 'Rarer paths', 'Helpers'];
   expect(text.match(/(?<=^# #### ).*(?= #+$)/gmu)).toEqual(chapters);
   expect(text.match(/(?<=^# {3}#### ).*?(?= {2})/gmu)).toEqual(chapters);
-  const steps = ['prepare_snapshot', 'stage_restored_data', 'revive_swarm', 'require_fencing'];
+  const steps = [
+    'prepare_snapshot',
+    'stage_restored_data',
+    'force_new_swarm_cluster',
+    'require_fencing',
+  ];
   const positions = steps.map((name) => text.indexOf(`\n${name}() `));
   expect(positions).not.toContain(-1);
   expect(positions).toEqual(positions.toSorted((a, b) => a - b));

@@ -4,7 +4,7 @@ import { buildPlan } from '../../../compiler/plan/build.ts';
 import {
   consequences,
   describeSetting,
-  listGaps,
+  listShortcomings,
 } from '../../../compiler/settings/consequences.ts';
 import { listSettings, readInventory } from '../../../compiler/settings/list.ts';
 import { renderInventoryReference } from '../../tools/inventory-reference.ts';
@@ -22,7 +22,7 @@ function describeInventory(settings: object) {
     warned: particular
       .filter((each) => describeSetting(inventory, each).isWarning)
       .map(({ key }) => key),
-    gaps: listGaps(inventory)
+    gaps: listShortcomings(inventory)
       .flatMap(({ text, isWarning }) => (isWarning ? text : []))
       .join('\n'),
   };

@@ -280,7 +280,7 @@ test('a parked slot that has lost its WAL is dropped, and stops no script', asyn
     SELECT pg_create_restore_point('x'), pg_switch_wal() FROM generate_series(1, 3); CHECKPOINT`,
   );
   expect(sql('n1', 'SELECT wal_status FROM pg_replication_slots')).toBe('lost');
-  const unpark = `query_instance db1 ${idOf('n1')} app "$(sql_unpark_slot peer=n2 slot=${slot})"`;
+  const unpark = `query_instance db1 ${idOf('n1')} app "$(sql_restore_slot_name peer=n2 slot=${slot})"`;
   expectExit(await call('promote', unpark), 0);
   expect(sql('n1', 'SELECT count(*) FROM pg_replication_slots')).toBe('0');
 });

@@ -52,7 +52,7 @@ init_swarm() {
   fi
   if [[ " $* " == *' --force-new-cluster '* ]]; then
     [[ "${SWARM}" =~ ^(manager|leaderless|recovering)$ ]] || require_manager
-    revive_swarm "${WORLD_HOST}"
+    force_new_swarm_cluster "${WORLD_HOST}"
     return 0
   fi
   [[ "${SWARM}" == inactive ]] || daemon_error 'This node is already part of a swarm.'

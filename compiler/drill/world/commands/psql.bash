@@ -50,7 +50,7 @@ answer_query() {
     *has_discards*) echo '{}' ;;
     *of_extensions*) echo '{"schema":{},"local":[],"digests":{}}' ;;
     *pg_db_role_setting* | *has_failed*) echo '{}' ;;
-    *is_blocking*) echo '{"obstacles":[],"needs":[]}' ;;
+    *is_blocking*) echo '{"blockers":[],"needs":[]}' ;;
     *'"synced"'*) echo '""' ;;
     *etcd_hosts*) print_readiness ;;
     *pg_prepared_xacts*) echo '[]' ;;

@@ -62,23 +62,23 @@ create_swarm() {
 }
 
 # swarm init --force-new-cluster: the other managers leave the quorum, return as workers, and are promoted again.
-revive_swarm() {
-  local revived="$1" host node
+force_new_swarm_cluster() {
+  local survivor="$1" host node
   for node in "${STATE_DIR}"/node/*; do put "node/${node##*/}/role" worker; done
   for host in "${HOSTS[@]}"; do
-    if [[ "${host}" != "${revived}" ]] && is "host/${host}/swarm" manager leaderless recovering; then
+    if [[ "${host}" != "${survivor}" ]] && is "host/${host}/swarm" manager leaderless recovering; then
       mark_node "${host}" down
       reconnect_node "${host}"
     fi
   done
-  take node "host/${revived}/node"
+  take node "host/${survivor}/node"
   put "node/${node}/role" manager
-  put "host/${revived}/swarm" manager
-  mark_node "${revived}" ready
+  put "host/${survivor}/swarm" manager
+  mark_node "${survivor}" ready
   # It also restarts the containers of this machine.
-  put "host/${revived}/container" ''
-  end_control_plane "${revived}"
-  start_container "${revived}"
+  put "host/${survivor}/container" ''
+  end_control_plane "${survivor}"
+  start_container "${survivor}"
   schedule_tasks
 }
 

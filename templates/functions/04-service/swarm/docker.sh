@@ -109,7 +109,7 @@ probe_swarm_leader() {
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
-# Requires that the Swarm has a leader.
+# Exits unless the Swarm has a leader.
 require_swarm_leader() {
   if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
   if [[ "${LAST_STATE}" != 'none' ]]; then

@@ -1,4 +1,4 @@
-# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Exits unless Docker can write its state, and that the clock fits its Swarm certificate.
 # Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
 # takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
 # init --force-new-cluster", which renews an expired certificate.
@@ -10,8 +10,8 @@ require_working_disk_and_clock() {
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
     return
   fi
   require_clock_in_cert_validity "${certificate}" \
@@ -59,7 +59,7 @@ require_hostname_constraints_met() {
   done <<<"${constraints}"
 }
 
-# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+# Exits unless the service of a returning host is not placed by a former host name, if the Swarm can be asked.
 require_own_service_placeable() {
   local service
   service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum

@@ -22,7 +22,7 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# Exits unless the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
 # cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
 require_service_matches_inventory() {
   local container service
@@ -224,14 +224,14 @@ probe_returning_service() {
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
 }
 
-# Requires that a returning host can keep its Control Plane stopped, by the gate or by scaling it down.
+# Exits unless a returning host can keep its Control Plane stopped, by the gate or by scaling it down.
 require_stoppable_service() {
-  local leader state gated
+  local leader state is_guarded
   leader=$(probe_swarm_leader)
   state=$(get_service_state)
   if [[ "${leader}" == 'elected' || "${state}" == 'stopped' ]]; then return; fi
-  gated=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
-  if [[ "${gated}" != 'true' ]]; then
+  is_guarded=$(get_latest_container | jq 'any(.Mounts[]; .Destination == "/plan-recovery")')
+  if [[ "${is_guarded}" != 'true' ]]; then
     die 78 "${SERVICE} is running, and this machine cannot scale it down" \
       "on a Swarm manager: docker service scale --detach ${SERVICE}=0, then run this script again"
   fi

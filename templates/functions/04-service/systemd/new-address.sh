@@ -1,4 +1,4 @@
-# Requires that the unit's environment does not fix the former address of a host that has moved.
+# Exits unless the unit's environment does not fix the former address of a host that has moved.
 # The unit's environment takes precedence over the file that apply_new_address writes.
 require_no_old_address_in_unit() {
   local environment

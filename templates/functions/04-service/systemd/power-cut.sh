@@ -1,2 +1,2 @@
-# Requires that systemd's configuration is writable.
+# Exits unless systemd's configuration is writable.
 require_working_disk_and_clock() { require_writable_directory /etc/systemd/system; }

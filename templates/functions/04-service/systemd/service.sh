@@ -14,7 +14,7 @@ get_start_command() {
   echo "rm -f ${drop_in} && systemctl daemon-reload && systemctl start ${SERVICE}"
 }
 
-# Requires that systemd can load the Control Plane's unit, that its configuration matches the inventory, and that the
+# Exits unless systemd can load the Control Plane's unit, that its configuration matches the inventory, and that the
 # Postgres packages are installed.
 # The argument is the data directory or an extracted backup. A backup also contains a configuration file.
 require_service_matches_inventory() {

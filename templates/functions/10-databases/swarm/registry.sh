@@ -24,12 +24,12 @@ require_registry_for_node_images() {
 # Exits unless the registry answers for each image. Only this host's access can be tested, but the error message names
 # all hosts that need the registry.
 require_registry() {
-  local images="$1" hosts="$2" consequence="$3"
+  local images="$1" hosts="$2" effect="$3"
   local image
   for image in ${images}; do
     if is_registry_answering "${image}"; then continue; fi
     if ! is_listed "${HOST}" "${hosts}"; then hosts="${HOST},${hosts}"; fi
-    die 75 "no registry serves ${image}, so ${consequence}" \
+    die 75 "no registry serves ${image}, so ${effect}" \
       "on ${hosts//,/, }, serve the saved images with serve-images.sh (see no-registry.md); then run this script again"
   done
 }

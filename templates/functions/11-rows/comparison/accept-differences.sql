@@ -47,7 +47,7 @@ RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LAN
 -- to it. Earlier releases saved only the number of rows, which matches no fingerprint.
 CREATE FUNCTION pg_temp.keep_accepted() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET answer = 'leave it'
-  WHERE NOT is_blocking AND NOT EXISTS (SELECT FROM gaps WHERE is_new AND gaps.name = q.name) AND name IN (
+  WHERE NOT is_blocking AND NOT EXISTS (SELECT FROM missed_commits WHERE is_new AND missed_commits.name = q.name) AND name IN (
     SELECT name FROM request, pg_temp.fingerprint_tables(ARRAY(SELECT jsonb_object_keys(accepted))),
       jsonb_extract_path(accepted, name, coalesce(copy_of, node)) AS saved
     GROUP BY name HAVING every((saved @> whole OR saved @> parts) IS TRUE)) $$;

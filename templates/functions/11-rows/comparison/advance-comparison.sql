@@ -89,7 +89,7 @@ SELECT jsonb_build_object(
     FROM joint_choices, nullif(answer, 'leave it') AS source ORDER BY source),
   'balances', ARRAY(SELECT name FROM scans WHERE has_deltas),
   'complete', (TABLE complete_node),
-  'gaps', ARRAY(SELECT DISTINCT to_jsonb(gaps) - 'is_new' FROM gaps),
+  'gaps', ARRAY(SELECT DISTINCT to_jsonb(missed_commits) - 'is_new' FROM missed_commits),
   'lagging', ARRAY(SELECT to_jsonb(lagging) FROM lagging ORDER BY node),
   'doubts', ARRAY(
     SELECT DISTINCT jsonb_build_object('node', node, 'origin', origin, 'text', detail)

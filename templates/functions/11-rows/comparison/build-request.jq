@@ -10,7 +10,7 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
   losses: [.losses[] | select($is_accepting | not) | .origin_id = $addresses[.origin].id],
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
   earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
-    (select($has_new_notes) | "may lack rows, according to a repair note"),
+    (select($has_new_notes) | "may lack rows, according to a full-comparison flag"),
     # A comparison result saved by plan 0.4 or earlier does not say which node lacks rows, so any node may.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})

@@ -1,5 +1,5 @@
 # Builds the result of a row comparison (its "verdict"), which is saved in etcd for later runs. Reads the comparison's
-# input and its last repair plan. $obstacle says why the plan was not applied, and is empty otherwise.
+# input and its last repair plan. $blocker says why the plan was not applied, and is empty otherwise.
 #   run                        the run of the repair script that produced the verdict
 #   findings, remarks          sentences on what is left to do, and on the differences that are left on purpose
 #   changes, questions         what is left of the plan. `plan_id` approves those changes that no question covers
@@ -29,11 +29,11 @@ input as $request | input
     database: $request.database, run: $request.run, accepted: (.accepted // {} | shorten_fingerprints),
     changes, plan_id: .proposal.id, questions: (open_questions | map(del(.lookup))),
     notes: $request.notes,
-    checked: ($request.checked + if $obstacle == "" then .checked else {} end),
-    gaps: (if $obstacle == "" then remaining_gaps else $request.earlier_gaps end),
+    checked: ($request.checked + if $blocker == "" then .checked else {} end),
+    gaps: (if $blocker == "" then remaining_gaps else $request.earlier_gaps end),
     tables: ([.changes[].table, open_questions[].table] + tables_to_pause - ["the schema"] | unique),
     findings: [
-      (select($obstacle != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($obstacle)"),
+      (select($blocker != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($blocker)"),
       (tables_to_pause | select(. != []) | "the writes to \(list) have to pause: bash recover.sh says when"),
       (open_questions[] | "\(describe_question): bash recover.sh shows the choices")],
     remarks: ["compared \(.compared) of its \(.tables | count("replicated table"))"

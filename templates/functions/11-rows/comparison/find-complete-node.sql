@@ -8,24 +8,24 @@
 
 -- Each row of `gaps` is a reason why a node's data may be wrong, such as missed commits, with the affected table if
 -- that is known. `is_new` is false if an earlier comparison found the same reason and left rows that still differ.
-CREATE TEMP TABLE gaps (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
+CREATE TEMP TABLE missed_commits (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
 
 CREATE TEMP VIEW complete_node AS
-SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM gaps) ORDER BY node LIMIT 1;
+SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM missed_commits) ORDER BY node LIMIT 1;
 
 -- Fills `gaps` with the reasons why a node's data may be wrong: missed, discarded or repeated commits. A commit
 -- that was applied twice counts only where repeating it changes the result: in a delta-apply column, or in a table
 -- without a key.
 CREATE FUNCTION pg_temp.find_gaps() RETURNS void LANGUAGE sql AS $$
-  INSERT INTO gaps
+  INSERT INTO missed_commits
   SELECT node, name, 'has missed commits of ' || origin FROM plan_comparison.evidence WHERE origin IS NOT NULL
   UNION SELECT node, name, 'has discarded transactions' FROM request, nodes, pg_temp.query(node, format(
     'SELECT DISTINCT name FROM discards WHERE discarded_at > %L', coalesce(checked->>node, '-infinity'))) AS (name text)
   UNION SELECT node, NULL, 'does not log what it discards' FROM nodes WHERE NOT pg_temp.is_logging_discards(node)
   UNION SELECT node, name, 'may have applied commits twice' FROM plan_comparison.evidence LEFT JOIN tables USING (name)
   WHERE kind = 'anything' OR kind = 'replayed' AND (has_deltas OR NOT has_key);
-  INSERT INTO gaps
+  INSERT INTO missed_commits
   SELECT earlier.node, coalesce(scans.name, earlier.name), cause, false
   FROM request, jsonb_to_recordset(earlier_gaps) AS earlier (node text, name text, cause text)
   LEFT JOIN scans ON earlier.name = '*';
-  DELETE FROM gaps WHERE node NOT IN (SELECT node FROM nodes WHERE copy_of IS NULL) $$;
+  DELETE FROM missed_commits WHERE node NOT IN (SELECT node FROM nodes WHERE copy_of IS NULL) $$;

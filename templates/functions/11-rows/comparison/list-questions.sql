@@ -49,7 +49,7 @@ END $$;
 CREATE TEMP VIEW disputed AS
 SELECT name FROM scans
 WHERE NOT EXISTS (TABLE complete_node) AND (
-  name IN (SELECT name FROM gaps, request WHERE is_new OR accepted->name IS NULL)
+  name IN (SELECT name FROM missed_commits, request WHERE is_new OR accepted->name IS NULL)
   OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
 
 -- Fills `questions` with the tables on which the operator must decide. `is_blocking` means that missed commits may
@@ -60,12 +60,12 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     written AS (
       SELECT name FROM plan_comparison.evidence WHERE kind = 'written'
-      UNION SELECT name FROM gaps WHERE is_new AND name IS NOT NULL AND node IN (SELECT node FROM discards)),
+      UNION SELECT name FROM missed_commits WHERE is_new AND name IS NOT NULL AND node IN (SELECT node FROM discards)),
     suspects AS (
       TABLE disputed
       UNION SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
       UNION SELECT name FROM unexplained JOIN missed_writes USING (name, key)
-      WHERE node IN (SELECT node FROM gaps) AND (NOT is_busy OR name IN (SELECT name FROM withheld))
+      WHERE node IN (SELECT node FROM missed_commits) AND (NOT is_busy OR name IN (SELECT name FROM withheld))
       -- A row can differ because of a missed commit even if a later commit wrote it last: it keeps parts of
       -- earlier writes, such as a sum, or a large value that the later update left unchanged.
       UNION SELECT name FROM written JOIN tables USING (name) WHERE has_deltas

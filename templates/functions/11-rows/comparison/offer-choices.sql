@@ -65,7 +65,7 @@ CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
 -- missed no commits approves updates to any row.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
-  SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM gaps), is_blocking
+  SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits), is_blocking
   FROM questions, (
     SELECT node FROM nodes, request WHERE copy_of IS NULL OR node = source UNION ALL SELECT 'leave it') AS offered (answer)
   WHERE rows > 0 OR offered.answer = 'leave it';
@@ -107,7 +107,7 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.offer_table_choices();
   ANALYZE terms (subject, answer);
   UPDATE choices SET id = pg_temp.make_id(ROW(choices.subject, choices.answer, summary.terms,
-    CASE WHEN is_blocking OR is_open_ended THEN ARRAY(SELECT DISTINCT node FROM gaps ORDER BY 1) END,
+    CASE WHEN is_blocking OR is_open_ended THEN ARRAY(SELECT DISTINCT node FROM missed_commits ORDER BY 1) END,
     CASE WHEN is_blocking THEN ROW(losses, nullif(checked, '{}')) END)::text)
   FROM request, (
     SELECT subject, answer, sum(hashtextextended(terms::text, 0)) AS terms
@@ -144,7 +144,7 @@ GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 -- --source-of-truth needs no ID, so it is evaluated again in each round.
 CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.approvals
-  WHERE run <> (SELECT run FROM request) OR id IS NULL OR key IS NULL AND source IN (SELECT node FROM gaps);
+  WHERE run <> (SELECT run FROM request) OR id IS NULL OR key IS NULL AND source IN (SELECT node FROM missed_commits);
   INSERT INTO plan_comparison.approvals
   SELECT run, id, subject, answer, node, name, terms.source, kind, key, xid, copies
   FROM request, taken LEFT JOIN terms USING (subject, answer)

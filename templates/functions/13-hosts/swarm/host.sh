@@ -18,5 +18,5 @@ wait_for_restarted_clients() {
   done
   now=$(date +%s)
   poll_until "${DEADLINE_FRESH}" 'the client hosts' healthy probe_health_of_hosts "${now}" "${starting[@]}" || true
-  load_host_entries
+  load_host_records
 }

@@ -4,7 +4,7 @@
 advise_verifying_on_other_hosts() {
   local reports="$1"
   local database host option script="${SELF%/*/*}/databases/verify-databases.sh"
-  jq -r 'select(.obstacle == "elsewhere") | "\(.id) \(first(.nodes[]).hosts[0]) "
+  jq -r 'select(.blocker == "elsewhere") | "\(.id) \(first(.nodes[]).hosts[0]) "
     + if any(.findings[]; .status == "repair") then "--compare \(.id)" else "" end' \
     <<<"${reports}" | while read -r database host option; do
     info "To verify ${database}, run on ${host}: bash ${script@Q} --apply --ask --host ${host} \

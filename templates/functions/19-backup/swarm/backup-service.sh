@@ -154,7 +154,7 @@ require_service_in_backup() {
   report_new_swarm_settings
 }
 
-# Requires that a Swarm manager could revive its Swarm, which autolock prevents.
+# Exits unless a Swarm manager could revive its Swarm, which autolock prevents.
 # A worker is not checked, because a recovery there would create a new Swarm from the stack file.
 require_recoverable_swarm() {
   local role

@@ -9,7 +9,7 @@
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
-    add_to_summary "Consequence: ${subject} ${effect} ${description}"
+    add_to_summary "Effect: ${subject} ${effect} ${description}"
   elif ! has_operator_confirmed_script; then
     return 0
   elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
@@ -29,11 +29,11 @@ exit_to_confirm_again() {
 
 # Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
 announce_planned_effects() {
-  local consequences="$1"
+  local effects="$1"
   local subject effect description
   while read -r subject effect description; do
     if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${effect}" "${description}"; fi
-  done <<<"${consequences}"
+  done <<<"${effects}"
 }
 
 # Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails

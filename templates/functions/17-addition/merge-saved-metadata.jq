@@ -5,12 +5,12 @@
 # The entry of a node that is currently absent is kept for its rebuild, and so are the subscriptions to that node. If an
 # object has changed on the surviving nodes, the absent node's entry gets the new definition too: once the survivors'
 # old entries are overwritten, nothing else would show that the change was deliberate.
-input as {$profiles, $baseline} | input as $gaps
-| [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same
-| if $are_same | any then $baseline else {} end
-| select(. == {} or ($are_same | all) or ($gaps | any(.is_of_rebuilt) | not))
-| ([to_entries[] as {$key, value: $before} | $profiles[$key] | select(.system == $before.system)
+input as {$metadata, $saved_metadata} | input as $drift
+| [$metadata | to_entries[] | select($saved_metadata[.key]) | .value.system == $saved_metadata[.key].system] as $are_same
+| if $are_same | any then $saved_metadata else {} end
+| select(. == {} or ($are_same | all) or ($drift | any(.is_of_rebuilt) | not))
+| ([to_entries[] as {$key, value: $before} | $metadata[$key] | select(.system == $before.system)
   | .objects // {} | with_entries(select(.value != $before.objects[.key]))] | add // {}) as $changed
 | map_values(if .objects then .objects |= with_entries(.value = ($changed[.key] // .value)) else . end)
-| reduce ($profiles | to_entries[]) as {$key, $value} (.;
+| reduce ($metadata | to_entries[]) as {$key, $value} (.;
   .[$key] = $value + {subscriptions: (.[$key].subscriptions + $value.subscriptions)})

@@ -7,10 +7,10 @@ test('a node that is away follows a migration that the others have had since its
     objects: { table, own },
     subscriptions: {},
   });
-  const baseline = { n1: describe('1', 'old', 'a'), n2: describe('2', 'old', 'b') };
-  const input = `${JSON.stringify({ profiles: { n1: describe('1', 'new', 'a') }, baseline })} []`;
+  const saved = { n1: describe('1', 'old', 'a'), n2: describe('2', 'old', 'b') };
+  const input = `${JSON.stringify({ metadata: { n1: describe('1', 'new', 'a') }, saved_metadata: saved })} []`;
   const merged = await $({
     input,
-  })`jq -nf templates/functions/17-addition/merge-baseline.jq`.json();
+  })`jq -nf templates/functions/17-addition/merge-saved-metadata.jq`.json();
   expect(merged).toEqual({ n1: describe('1', 'new', 'a'), n2: describe('2', 'new', 'b') });
 });

@@ -1,5 +1,5 @@
 # Lists everything that could prevent adding a node to a database that has $survivors other nodes. Reads the database,
-# the API's list of hosts, and each instance's result of SQL_FIND_OBSTACLES. Combines the problems that the instances
+# the API's list of hosts, and each instance's result of SQL_FIND_REBUILD_BLOCKERS. Combines the problems that the instances
 # have found with those of the spec and of the hosts.
 # $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
 include "slot-names";
@@ -30,10 +30,10 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
     | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
 
-  def judge_silence: select($survivors > 0 and $answers == [])
+  def judge_missing_answers: select($survivors > 0 and $answers == [])
     | risk("its schema could not be checked, because no instance answers queries from \($host)");
 
-{obstacles: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_silence,
-  $answers[].obstacles[]]
+{blockers: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_missing_answers,
+  $answers[].blockers[]]
   | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique),
   is_unanswered: ($results != [] and $answers == [])}

@@ -73,7 +73,7 @@ WITH members AS (
     FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e')
     JOIN pg_extension ON pg_extension.oid = refobjid WHERE extname <> 'lolor')
 SELECT jsonb_build_object(
-  'obstacles', ARRAY(
+  'blockers', ARRAY(
     SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
     UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
   'offset', to_char(now(), 'TZHTZM'),

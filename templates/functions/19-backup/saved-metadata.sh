@@ -7,13 +7,13 @@
 start_saving_node_metadata() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" save_metadata_of_databases &
-  BASELINE_JOB="$!"
-  if ! wait_for_process 15 "${BASELINE_JOB}"; then
+  METADATA_JOB="$!"
+  if ! wait_for_process 15 "${METADATA_JOB}"; then
     info 'Some databases have not answered yet. The next backup will include their replication sets and sequences'
   fi
 }
 
-has_node_metadata_changed() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
+has_node_metadata_changed() { [[ -e "${SCRATCH}/databases/all/changed-metadata" ]]; }
 
 # Takes the backup again, to include database metadata (replication sets and sequences) that has just changed in etcd.
 # If that fails, the first archive is still valid, and is kept.
@@ -31,7 +31,7 @@ repeat_backup() {
   fi
 }
 
-wait_for_metadata_recording() { wait "${BASELINE_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
+wait_for_metadata_recording() { wait "${METADATA_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
 
 # Saves the replication sets and sequences of the databases to etcd. The order is random, so that every database gets
 # its turn even if one backup does not have time for all of them.

@@ -2,8 +2,8 @@
 # restore test before any incident), before a node is dropped, and before a new node is copied.
 
 # Prints {obstacles, needs}: the problems that could make the copy of a node fail, and the software versions that a new
-# host needs (see SQL_FIND_OBSTACLES). Queries only the existing instances that the update request keeps.
-get_node_copy_obstacles() {
+# host needs (see SQL_FIND_REBUILD_BLOCKERS). Queries only the existing instances that the update request keeps.
+get_node_copy_blockers() {
   local database_file="$1" request_file="$2" survivors="$3"
   local database name instances='' has_scripts offset accepts_any_name
   database=$(jq -r .id "${database_file}") || return
@@ -18,19 +18,19 @@ get_node_copy_obstacles() {
   offset=$(get_control_plane_utc_offset) || return
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}" || return
-    echo "${HOST_ENTRIES}"
-    ask_instances 30 "${database}" "${name}" "${instances}" result "${SQL_FIND_OBSTACLES}"
-  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
+    echo "${HOST_RECORDS}"
+    ask_instances 30 "${database}" "${name}" "${instances}" result "${SQL_FIND_REBUILD_BLOCKERS}"
+  } | jq_list_rebuild_blockers -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
     --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
 
 # Warns about the first ten problems that could make the copy of a node fail. Reads the result of
-# get_node_copy_obstacles.
-warn_of_node_copy_obstacles() {
+# get_node_copy_blockers.
+warn_of_node_copy_blockers() {
   local database="$1"
   local text
-  jq -r '(.obstacles[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
-    (.obstacles[10:] | select(. != []) | "has \(length) more obstacles")' \
+  jq -r '(.blockers[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
+    (.blockers[10:] | select(. != []) | "has \(length) more blockers")' \
     | while read -r text; do warn "database ${database} ${text}"; done
 }
 
@@ -40,12 +40,12 @@ require_copyable_database() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local survivors result
   survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
-  result=$(get_node_copy_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  result=$(get_node_copy_blockers "${directory}/database.json" "${request_file}" "${survivors}")
   if is_true .is_unanswered <<<"${result}"; then # a node that is starting may answer by now
-    result=$(get_node_copy_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+    result=$(get_node_copy_blockers "${directory}/database.json" "${request_file}" "${survivors}")
   fi
-  warn_of_node_copy_obstacles "${database}" <<<"${result}"
-  if is_true 'any(.obstacles[]; .is_blocking)' <<<"${result}"; then
+  warn_of_node_copy_blockers "${database}" <<<"${result}"
+  if is_true 'any(.blockers[]; .is_blocking)' <<<"${result}"; then
     die 78 "a new node of database ${database} could not be copied" "follow the warnings above, then run this script again. ${fix}"
   fi
 }

@@ -1,4 +1,4 @@
-# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
+# Exits unless this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
 # or else has a stack file to create one.
 # Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, revive (docker swarm init
 # --force-new-cluster), create, or replace (leave the Swarm and create a new one, because this machine's address has
@@ -24,11 +24,11 @@ assess_swarm() {
   fi
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then
     require_swarm_safe_to_reinit
     if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
-    if is_run_by_recover_sh; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
-    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+    if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
+    warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_other_recovery_in_swarm
     require_service_or_stack_file
@@ -75,17 +75,17 @@ get_swarm_action() {
   read -r reachable others <<<"${counts}"
   if ((others == 0)); then
     leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo force; fi
   elif ! is_manager_majority "${reachable}" "${others}"; then
-    echo revive
+    echo force
   else
     wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
+      'restart Docker on each manager, or stop it on the others, so that a new Swarm cluster is forced here' elected probe_swarm_leader
     echo keep
   fi
 }
 
-# Requires that the Swarm has kept its quorum since phase 1.
+# Exits unless the Swarm has kept its quorum since phase 1.
 # A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
 require_swarm_quorum() {
   local counts reachable others
@@ -94,7 +94,7 @@ require_swarm_quorum() {
   read -r reachable others <<<"${counts}"
   if ! is_manager_majority "${reachable}" "${others}"; then
     die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
+      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
   fi
 }
 
@@ -116,11 +116,11 @@ needs_swarm_force_new_cluster() {
   [[ "${leader}" != 'elected' ]]
 }
 
-# Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+# Exits unless the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
 require_working_swarm() {
   if has_started_restored_cluster && has_too_few_managers; then
     die 75 'the Swarm has lost its quorum again' \
-      'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
+      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
   fi
   require_swarm_leader
 }
@@ -143,21 +143,21 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
+# Exits unless a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
 require_swarm_safe_to_reinit() {
   local docker_root free=''
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
   if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
-    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
+    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+      'force a new Swarm cluster yourself, unless the Swarm is autolocked: docker swarm init --force-new-cluster; then run this script again'
   elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so it cannot be revived' \
+    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
@@ -212,23 +212,23 @@ require_service_or_stack_file() {
 }
 
 # Prints the options of "docker swarm init" with which a revived Swarm keeps its network settings, separated by spaces.
-list_revival_options() {
+list_force_new_cluster_options() {
   local docker_root="$1"
   local address interface
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
   interface=$(get_address_behind_nat "${address}")
   {
-    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
     get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
   } | paste -sd ' '
 }
 
-# Makes this machine the only manager. `option_list` is from list_revival_options.
-revive_swarm() {
+# Makes this machine the only manager. `option_list` is from list_force_new_cluster_options.
+force_new_swarm_cluster() {
   local docker_root="$1" option_list="$2"
-  local is_revived='yes'
+  local is_forced='yes'
   local -a settings
   read -ra settings <<<"${option_list}"
   # When: the Swarm has other nodes that may have survived
@@ -238,8 +238,8 @@ revive_swarm() {
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
-    is_revived='no'
+    warn "could not force a new Swarm cluster: $(<"${SCRATCH}/output")"
+    is_forced='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
     || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
@@ -250,7 +250,7 @@ systemctl restart docker, then run this script again. The last resort is a new S
   unmute_gossip
   # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
   # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
+  if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
 # Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
@@ -264,7 +264,7 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# Requires that Docker's overlay networking is not down.
+# Exits unless Docker's overlay networking is not down.
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {

@@ -14,23 +14,23 @@ def locally: "SET spock.enable_ddl_replication = off; \(.)";
 # Spock puts a partitioned table into either of the two default sets, depending on how the table was created, so
 # both count as the same set here. Replication depends only on the sets of the partitions. The parent must still
 # be in some set, or Spock does not copy the partitions to a new node.
-def membership($table): . as $profile | .tables[$table] | values
-  | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+def membership($table): . as $node_metadata | .tables[$table] | values
+  | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
-def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | membership($table)) as $now
   | if is_rebuilt($node) then
       first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
         # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
-        ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+        ($metadata[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
     else
-      [$profiles[originals] | membership($table)] as $all
+      [$metadata[originals] | membership($table)] as $all
       | select($all | any(map(.set) != ($now | map(.set))))
-      | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+      | {sets: (.saved_metadata[$node].tables[$table] // ($all | max_by(length)))}
       | select((.sets | map(.set)) != ($now | map(.set)))
     end
-  | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+  | select((.sets as $sets | $metadata[$node] | .tables = {($table): $sets} | membership($table)) != $now);
 
-def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+def table_drift: nodes as $node | .metadata[$node].tables as $tables | ($tables | keys[]) as $table
   | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
   | . + {$node, kind: "table", sql: ([
       (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
@@ -43,14 +43,14 @@ def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables |
   + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
 def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
-  | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
-  | select(.profiles[$node].tables[$table] == null)
-  | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+  | (.metadata[$other].tables | to_entries[] | select(.value != []).key) as $table
+  | select(.metadata[$node].tables[$table] == null)
+  | select(.saved_metadata[$other].tables[$table] == null or .saved_metadata[$node].tables[$table] != null)
   | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
     repair: "\($node) is missing rows of \($table), because it had no such table"};
 
-def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
-  | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
+  | ([{}, .metadata[models($node)].sets, .saved_metadata[$node].sets] | add | to_entries[])
     as {key: $set, value: $actions}
   | select($now[$set] != $actions)
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
@@ -60,16 +60,16 @@ def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
 # needed if the subscription had it at the last backup. If the backup does not say, the subscriptions between the
 # surviving nodes decide.
 def should_subscribe($node; $provider; $set):
-  if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
-    any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
+  if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
+    any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
   else
-    [.profiles[originals].subscriptions[originals] | values] as $others
-    | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+    [.metadata[originals].subscriptions[originals] | values] as $others
+    | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
   end;
 
-def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
-  | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
-  | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+  | select(.metadata[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+  | ((.metadata[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
   | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
     text: "\($node) does not subscribe to the set \($set) of \($provider)",
     sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
@@ -78,9 +78,9 @@ def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_ent
 # Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
 # beginning. If no backup has recorded the sequence, the range of the lost node is unknown, so the suggested
 # statement starts a new range far above all values in use.
-def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+def sequence_drift: rebuilt_nodes as $node | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | [expected_sequence($node; $name)][0] as $before
-  | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+  | [.metadata[].sequences[$name] | select(.is_called).next] as $used
   | {$node, kind: "sequence"}
   + if $before then
       select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
@@ -89,7 +89,7 @@ def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_ent
           + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
     else
       select(($now.is_called | not) and ($now.has_rows or $used != []))
-      | select(.profiles[$node].tables[$now.table // ""] != [])
+      | select(.metadata[$node].tables[$now.table // ""] != [])
       | ([nodes] | index([$node]) + 1) as $rank
       | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
       | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
@@ -97,16 +97,16 @@ def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_ent
           + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
     end;
 
-def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
-  | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_populated | not).name) as $name
+  | select(first((.saved_metadata[$node], .metadata[models($node)]).views[]? | select(.name == $name)).is_populated)
   | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
     sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
 
 def extension_gaps: rebuilt_nodes as $node
-  | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+  | (first(recorded($node; .extensions), .metadata[models($node)].extensions) - .metadata[$node].extensions)[]
   | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
     sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
-drop_foreign_baseline | . as $all
-| [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+drop_metadata_of_other_database | . as $all
+| [extension_gaps, set_drift, table_drift, missing_tables, subscription_drift, sequence_drift, view_drift]
 | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))

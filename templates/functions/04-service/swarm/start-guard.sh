@@ -4,15 +4,15 @@
 # settings are saved in labels, from which update_and_unblock_service restores them.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
-  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits active_gate limit
+  local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
+  local settings saved_delay delay mode limits active_guard limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
+  IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
   # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
   # schedule it, because that task now belongs to an earlier version of the service.
-  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
+  if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
@@ -21,7 +21,7 @@ block_start_until_recovered() {
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+    "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
 # Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.

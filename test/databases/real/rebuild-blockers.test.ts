@@ -12,7 +12,7 @@ const rehearse =
 const films = `CREATE TABLE films (id int PRIMARY KEY, title text, upper text GENERATED ALWAYS AS (upper(title)) STORED);
   INSERT INTO films VALUES (1, 'a')`;
 
-test('the rehearsal names each obstacle, and a healthy database has none', async () => {
+test('the rehearsal names each blocker, and a healthy database has none', async () => {
   const { sql, replicate, call, read } = await startNodes('n1', 'n2');
   await replicate(
     'n1',

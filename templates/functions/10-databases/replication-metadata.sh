@@ -3,15 +3,15 @@
 # database's baseline, so that a rebuilt node can be compared with the node that it replaces.
 
 # Queries each node's primary for the node's replication metadata (its "profile"), and prints {NODE: PROFILE}. A node
-# whose primary does not answer is left out. Each profile has the fields of SQL_NODE_PROFILE, and the primary's id as
+# whose primary does not answer is left out. Each profile has the fields of SQL_REPLICATION_METADATA, and the primary's id as
 # `instance`.
 get_node_replication_metadata() {
   local database="$1" database_file="$2"
   local name instances
   name=$(jq -r .spec.database_name "${database_file}") || return
   instances=$(jq -r '.instances[]?.id' "${database_file}") || return
-  ask_instances 30 "${database}" "${name}" "${instances}" profile "${SQL_NODE_PROFILE}" \
-    | jq -c 'INDEX(to_entries[] | (.value.profile | values) + {instance: .key}; .node)'
+  ask_instances 30 "${database}" "${name}" "${instances}" node_metadata "${SQL_REPLICATION_METADATA}" \
+    | jq -c 'INDEX(to_entries[] | (.value.node_metadata | values) + {instance: .key}; .node)'
 }
 
 # Prints the baseline: each node's replication sets and sequences as they were saved at the last backup of the Control
@@ -39,5 +39,5 @@ store_node_metadata_in_etcd() {
 add_saved_metadata() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_saved_node_metadata "${database}" </dev/null; } \
-    | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
+    | jq -nc --arg rebuilt "${rebuilt}" '{metadata: input, saved_metadata: input, $rebuilt}'
 }

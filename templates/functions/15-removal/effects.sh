@@ -7,9 +7,9 @@ announce_lost_hosts() {
   for host in ${lost_hosts//,/ }; do
     if [[ "${host}" != "${subject}" ]] && ! is_registered "${host}"; then continue; fi
     if is_listed "${host}" "${OPTIONS[--retire]:-}"; then
-      announce_planned_effect "${host}" retired 'is given up for good, and no machine will replace it'
+      announce_planned_effect "${host}" retired 'is removed for good, and no machine will replace it'
     else
-      announce_planned_effect "${host}" replaced 'is given up for good, and a new machine can take its name'
+      announce_planned_effect "${host}" replaced 'is removed for good, and a new machine can take its name'
     fi
     if is_registered "${host}"; then hosts+="${hosts:+,}${host}"; fi
   done
@@ -19,7 +19,7 @@ announce_lost_hosts() {
 }
 
 announce_dropped_nodes() {
-  local database consequences nodes names
+  local database effects nodes names
   local -a dropped=()
   for database in "${DELETIONS[@]}"; do
     if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
@@ -29,8 +29,8 @@ announce_dropped_nodes() {
     fi
   done
   for database in "${REMOVALS[@]}"; do
-    consequences=$(assess_host_removal "${database}" '.consequences[]')
-    announce_planned_effects "${consequences}"
+    effects=$(assess_host_removal "${database}" '.effects[]')
+    announce_planned_effects "${effects}"
     announce_task_cancellation "${database}"
     nodes=$(assess_host_removal "${database}" '.dropped[]')
     if [[ -n "${nodes}" ]]; then mapfile -t -O "${#dropped[@]}" dropped <<<"${nodes}"; fi
