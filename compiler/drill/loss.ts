@@ -46,7 +46,7 @@ export function resolveLoss(
   if (alive.length === 0) {
     return refuse(
       'this loss leaves no server',
-      'A drill begins on a server that survives. Rebuilding a whole site is described in whole-site.md in the manual.',
+      'A drill begins on a server that survives. Rebuilding a whole site is described in damaged-data.md in the manual.',
       'To practise restoring a backup, use --situation backup without --lost.',
     );
   }

@@ -95,7 +95,7 @@ function findWayBack(
   if (verdict !== 'lost') return { candidates: [], next: null };
   if (alive.length === 0) {
     const next =
-      'Start the servers again if they can run. Otherwise restore a backup on a new machine: see whole-site.md in the manual.';
+      'Start the servers again if they can run. Otherwise restore a backup on a new machine: see damaged-data.md in the manual.';
     return { candidates: [], next };
   }
   const recompile =

@@ -22,4 +22,4 @@ input as {$scope, $answered} | [inputs] as $forks
       "    To keep it, run on \($host): bash recover.sh --promote \($id)"),
   if $recommended then "  Recommended: \($recommended), because no other instance has commits of its own"
   else "  There is no recommendation, because either choice may leave acknowledged commits out. Ask the application's owner" end,
-  "  The data of the instances that you do not keep is set aside. To get rows out of it, see set-aside.md"
+  "  The data of the instances that you do not keep is set aside. To get rows out of it, see no-primary.md"
