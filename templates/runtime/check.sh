@@ -1,4 +1,4 @@
-# ---- runtime: that of the other scripts, without the parts that make changes
+# ---- runtime: the read-only version, for check.sh
 
 main() {
   begin_run "$@"
@@ -9,7 +9,7 @@ main() {
 
 print_title() { if ! is_step_of_another_script; then info "${SCRIPT}"; fi; }
 
-# The check's messages become part of the log of phase 1, if that has started it.
+# If phase 1 has started check.sh, appends the log of check.sh to the log of phase 1.
 end_run() {
   if [[ -n "${PLAN_SCRATCH}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }

@@ -24,15 +24,15 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs the check or a script in rare/. These share the scratch directory of the phase, so that a backup is opened, and
-# its key asked for, only once.
+# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
+# that a backup is extracted, and the operator is asked for its key, only once.
 run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Has a script in rare/ take one of its steps, or list that step in a dry run.
+# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
 run_rare_step() {
   local name="$1" step="$2"
   run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3

@@ -13,7 +13,7 @@ has_any_file() {
   return 1
 }
 
-# Exits unless the data is writable, and has no symlink or mount point in it.
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_movable_etcd_data() {
   local path blockers
@@ -51,7 +51,7 @@ get_mounts_blocking_rename() {
   done </proc/self/mountinfo
 }
 
-# Requires room in the data directory for that many copies of a file or directory, plus 128 MiB for etcd's log.
+# Exits unless the data directory has room for `copies` copies of `path`, plus 128 MiB for etcd's write-ahead log.
 require_free_space() {
   local path="$1" copies="$2"
   local size needed directory available
@@ -74,7 +74,7 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+# Atomically replaces a file with standard input. Keeps its owner and mode, and saves the old contents as PATH.old.
 rewrite_file() {
   local path="$1"
   cat >"${SCRATCH}/rewritten"

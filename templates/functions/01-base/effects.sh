@@ -1,11 +1,11 @@
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
+# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
+# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
+# that the operator has not confirmed.
 
 # In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
 # operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
-# `effect` must have every value that `description` names.
+# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
+# confirmed, so `effect` must include every value that `description` mentions.
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
@@ -19,7 +19,7 @@ announce_planned_effect() {
   fi
 }
 
-# Makes recover.sh repeat the dry run and its prompt.
+# Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
 exit_to_confirm_again() {
   local change="$1"
   info "This has changed since you confirmed: ${change}"

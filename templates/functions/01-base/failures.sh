@@ -38,8 +38,8 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Installs the error traps for a script that does not include the runtime. `die` exits with 70 in place of 1, so the exit
-# trap turns 70 back into 1.
+# Installs the error traps for a script without the shared `main` function, such as triage.sh. `die` exits with 70 in
+# place of 1, so the exit trap turns 70 back into 1.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -67,8 +67,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -107,8 +107,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -133,6 +133,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
+# Returns the given status, which sets $? for the next command.
 fail_with() {
   local status="$1"
   return "${status}"

@@ -7,18 +7,18 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
+# Runs openssl and prints its output. An invalid or missing certificate or key is not a failure: its error is printed.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
 }
 
-# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+# Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
 has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-# The names of the damaged files are discarded, because a word in them could be taken for an error message.
+# Discards sha256sum's list of file names, because the caller could mistake a word in a name for an error message.
 verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null

@@ -16,7 +16,7 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Prints its arguments with commas between them, or the first few of many.
+# Prints its arguments separated by commas. Of more than four, it prints the first four and "and N more".
 print_shortened_list() {
   local shown
   printf -v shown ', %s' "${@:1:4}"

@@ -1,7 +1,7 @@
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
   local question status=0
-  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_question).
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -14,8 +14,8 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
 require_no_open_question() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -52,7 +52,7 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # A key file begins with comments, and a pasted join command with a sentence.
+    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done

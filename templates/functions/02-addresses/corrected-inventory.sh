@@ -7,6 +7,7 @@ get_inventory_with_new_addresses() {
   if has_any_address_changed && [[ -f "${file}" ]]; then replace_former_addresses . <"${file}"; fi
 }
 
+# Succeeds if addresses have changed, and plan-recovery/inventory.json does not have the new ones yet.
 is_inventory_update_unsaved() {
   local corrected file='plan-recovery/inventory.json'
   corrected=$(get_inventory_with_new_addresses) || abort

@@ -1,6 +1,6 @@
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless no etcd listens at the former address of a server that has moved.
+# Exits unless etcd has stopped at the former address of every server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
 require_no_etcd_at_old_addresses() {
@@ -35,6 +35,7 @@ is_certificate_valid_for() {
   [[ "${verdict}" == *'does match'* ]]
 }
 
+# Succeeds if this host's IP address has changed, and its etcd certificate does not cover the new one.
 is_certificate_outdated() {
   has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
 }

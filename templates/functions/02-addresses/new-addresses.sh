@@ -19,7 +19,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -70,8 +70,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
-# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
+# its new address is already known, the API's address for it is ignored, because that may still be the old one.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known

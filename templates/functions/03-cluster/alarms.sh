@@ -1,7 +1,7 @@
 # etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
 # names none if etcd cannot tell which member is wrong.
 
-# Prints the ID of a server's etcd member as an alarm spells it.
+# Prints the ID of a server's etcd member in decimal, as it appears in an alarm.
 get_decimal_member_id() {
   local host="$1"
   local id
@@ -9,8 +9,8 @@ get_decimal_member_id() {
   [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
 }
 
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. An empty ID stands
-# for a member that is not known.
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. If `member` is empty
+# (unknown), any CORRUPT alarm counts.
 may_be_corrupt() {
   local member="$1" alarms="$2"
   local alarm

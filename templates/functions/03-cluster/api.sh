@@ -4,7 +4,7 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints the body of a successful GET on the recovery host, or fails.
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
 api_get() {
   local path="$1"
   api_request 15 -f "${RECOVERY_API}${path}"
@@ -55,9 +55,9 @@ read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
   HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   detect_new_server_addresses "${HOST_STATES}"
 }
@@ -70,7 +70,7 @@ load_host_records() {
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the Swarm node ID in the Control Plane's entry for a host, or nothing.
+# Prints the Swarm node ID in a host's record in the Control Plane, or nothing.
 get_registered_swarm_node_id() {
   local host="$1"
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
@@ -81,7 +81,7 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
-# Prints a field of a host entry, given as a jq path, or nothing.
+# Prints a field of a host's record in the Control Plane, given as a jq path, or nothing.
 get_host_field() {
   local host="$1" path="$2"
   jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_RECORDS}"
@@ -140,7 +140,7 @@ require_synchronized_clock() {
   fi
 }
 
-# Exits unless this machine has any certificates that the API asks for.
+# Exits unless this machine has the certificate files that are needed to call the API, if it uses TLS.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do

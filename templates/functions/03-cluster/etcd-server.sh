@@ -60,7 +60,7 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Exits unless the error with which a temporary etcd has failed (see get_etcd_failure) is evidence against its data.
+# Exits unless the temporary etcd's fatal error points to damaged data, rather than to a problem with this machine.
 require_etcd_error_about_data() {
   local failure="$1"
   local files='wal|snap|database|backend|bucket|raft|member|version'

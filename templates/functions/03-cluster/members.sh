@@ -43,8 +43,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -87,16 +87,16 @@ probe_server_at_urls() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
 probe_etcd_servers() {
-  local surveyed="$1" seconds="${2:-}"
+  local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
+  if [[ -z "${servers}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
   while read -r host state revision voters has_leader; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only the check reads it
+    # shellcheck disable=SC2034  # only check.sh reads it
     HAS_LEADER_OF["${host}"]="${has_leader}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"

@@ -1,12 +1,13 @@
-# Exits unless this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
+# credentials for etcdctl.
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Exits unless the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
+# for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -23,8 +24,8 @@ require_credentials() {
   fi
 }
 
-# Exits unless the etcd credentials in a directory can be read, and logs etcdctl in with them. This is for a script
-# that directly follows the check or a phase, which has examined them in full.
+# Exits unless the etcd credentials in a directory can be read. Exports them for etcdctl. Unlike require_credentials,
+# this does not validate them, because check.sh or the previous phase has just done that.
 require_login() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
@@ -32,8 +33,8 @@ require_login() {
   fi
 }
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -42,7 +43,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Exits unless ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -87,7 +88,7 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
-# Requires certificates that the CA signed, that are valid now and match their keys.
+# Exits unless the etcd certificates are signed by the cluster's CA, are currently valid, and match their keys.
 require_valid_certificates() {
   local directory="$1"
   local name certified_key public_key fix
@@ -98,7 +99,7 @@ require_valid_certificates() {
     require_signed_certificate "${directory}" "${name}" "${fix}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
-    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # short of memory, openssl can succeed without output
+    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # if memory is low, openssl may print nothing
       die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
     elif [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${fix}"
@@ -106,8 +107,8 @@ require_valid_certificates() {
   done
 }
 
-# Says how to replace a bad certificate and its key. The advice is not to restore a backup, which is refused while the
-# cluster has quorum, and otherwise gives up this host's newer etcd data.
+# Prints advice on replacing a bad certificate and its key. It does not suggest restoring a whole backup: the scripts
+# refuse that while the cluster has quorum, and otherwise it would discard this host's newer etcd data.
 get_certificate_fix() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
@@ -134,7 +135,7 @@ require_signed_certificate() {
   die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
 }
 
-# An openssl that cannot load its algorithms rejects every certificate. Making a throwaway key shows whether it can.
+# Exits unless openssl can generate a throwaway key. If it cannot load its algorithms, it rejects every certificate.
 require_working_openssl() {
   local error
   if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then

@@ -1,8 +1,8 @@
-# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
-# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
-# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
+# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
+# functions only choose from the inventory. The preflight checks then verify the choice.
 
-# Sets HOST, and the values that a script in its folder would have.
+# Sets HOST to the inventory host that this machine is, and sets that host's addresses, paths and service name.
 # shellcheck disable=SC2034  # no script reads all of these
 select_local_host() {
   local server
@@ -19,7 +19,7 @@ select_local_host() {
   done
 }
 
-# Prints the host that this machine is. It runs in a subshell, so that the script's own addresses stay as they are.
+# Prints this machine's host ID. Runs in a subshell, because load_new_addresses would change the caller's variables.
 find_local_host() (
   require_commands getent ip
   load_new_addresses "${DATA_DIR_OF[@]}"
@@ -28,7 +28,7 @@ find_local_host() (
   echo "${HOST}"
 )
 
-# The backup scripts run on any server, and ask its own etcd and API.
+# Sets up a backup script, which can run on any server, to use that server's own etcd and API. Exits on a client host.
 select_local_server() {
   select_local_host
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
@@ -42,7 +42,7 @@ require_known_host() {
   if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
 }
 
-# Takes the recovery host from --recovery-host, or else from the inventory, or else from the argument.
+# Sets RECOVERY_HOST from --recovery-host, or else to the only one that the inventory allows, or else to the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -54,7 +54,7 @@ select_recovery_host() {
   use_recovery_host "${host}"
 }
 
-# A server cannot rejoin the cluster through itself.
+# Sets RECOVERY_HOST, and exits if that is this host, because a server can rejoin only through another server.
 select_other_recovery_host() {
   select_recovery_host ''
   if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
@@ -62,6 +62,7 @@ select_other_recovery_host() {
   fi
 }
 
+# Sets RECOVERY_HOST, and exits unless that is this host.
 select_own_recovery_host() {
   select_recovery_host "${HOST}"
   if [[ "${RECOVERY_HOST}" != "${HOST}" ]]; then
@@ -78,6 +79,7 @@ require_possible_recovery_host() {
   fi
 }
 
+# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address

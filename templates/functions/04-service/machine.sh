@@ -1,4 +1,4 @@
-# Exits unless this is the script's host, and that it has the tools that every script needs.
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -92,7 +92,7 @@ print_host_if_at_addresses() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Prints the given advice to remove a host, unless the host's original machine is known to be still running.
+# Prints `advice`, a suggestion to remove a host, unless the host's original machine is known to be still running.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
@@ -100,7 +100,7 @@ print_host_removal_advice() {
 
 # Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
 # address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the same node in the orchestrator, a listening etcd, or an initialized API.
+# would lack: the original Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state

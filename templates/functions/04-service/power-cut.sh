@@ -1,7 +1,7 @@
 # After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
 # report the real cause first.
 
-# Exits unless the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
 require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
@@ -23,7 +23,7 @@ require_writable_directory() {
   fi
 }
 
-# Exits unless this shell has no limit on its address space, of which etcd maps about 10 GB.
+# Exits unless this shell's limit on virtual memory (ulimit -v) is high enough for etcd, which maps about 10 GB.
 require_enough_virtual_memory() {
   local limit
   limit=$(ulimit -v)

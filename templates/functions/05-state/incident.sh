@@ -1,9 +1,9 @@
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
 #                                     the operator's decision to replace or retire that host: see decisions.sh
 #   checked                           the hosts have passed verification, but the databases have not yet
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 

@@ -1,4 +1,5 @@
-# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
+# use those to verify that nothing has changed since.
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
@@ -24,11 +25,11 @@ record_applied_plan() {
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
   run write_file "${RUN_DIR}/prepare.${HOST}.done" <<<"${RESTORE[checksum]} ${uptime} ${digest}"
-  # If an earlier release has left its own record, that no longer describes this host.
+  # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
   if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
 # shellcheck disable=SC2034  # no script reads all of these
 load_record_of_phase_1() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
@@ -43,7 +44,7 @@ exit_if_phase_done() {
   exit_if_done
 }
 
-# Exits unless the previous script has finished, and that the restored data is still in place.
+# Exits unless the previous script has finished, and the restored data is still in place.
 require_previous_phase() {
   local job="$1" script="$2"
   if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi

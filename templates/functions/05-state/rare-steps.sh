@@ -1,5 +1,5 @@
-# Exits unless one of phases 1 to 4 has started this script, for a step of its plan. Sets RUN_DIR, and in phase 1, which
-# has not stored its plan yet, loads that plan.
+# Exits unless one of phases 1 to 4 has started this script to run a step of the restore plan. Sets RUN_DIR. During
+# phase 1, the restore plan is not in RUN_DIR yet, so this loads it from the scratch directory.
 require_calling_phase() {
   if [[ -z "${PLAN_SCRATCH}" ]] || ! is_one_of "${OPTIONS[--step]:-}" "$@"; then
     die 64 'phases 1 to 4 start this script when their plan needs it' 'run bash recover.sh'
@@ -10,6 +10,7 @@ require_calling_phase() {
   RUN_DIR="plan-recovery/${RESTORE[recovery]}"
 }
 
+# Succeeds if the calling phase has asked for this step, with --step.
 is_step() {
   local step="$1"
   [[ "${OPTIONS[--step]}" == "${step}" ]]

@@ -1,4 +1,4 @@
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
 # Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
 load_restore_plan() {
@@ -18,7 +18,7 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
+# Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
 require_place_for_plan() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -35,13 +35,14 @@ save_restore_plan() {
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"
 }
 
+# Succeeds if the restore plan includes the given step.
 is_planned() {
   local step="$1"
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless this machine has not rebooted since the check, and that less than an hour has passed since the given
-# uptime. `event` is what happened at that uptime.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
+# `event` says what happened at that uptime, for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -53,21 +54,22 @@ require_unexpired_plan() {
   fi
 }
 
-# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 read_stored_plan() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
-# plan, and recorded that in the file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
+# Earlier releases had no restore plan, and recorded this in the file `current`.
 is_restored_data_current() {
   local rule
   rule=$(read_stored_plan .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
 }
 
+# Succeeds if this recovery restores a backup, rather than this host's own etcd data.
 is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # Prints the addresses that differ from the inventory's, in the form of --moved.

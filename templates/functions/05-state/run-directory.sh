@@ -1,7 +1,7 @@
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -14,7 +14,7 @@ create_marker_file() {
 }
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -73,8 +73,8 @@ select_current_recovery_dir() {
 
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Exits unless no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
-# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
+# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery started is down.
+# Sets RUN_DIR for phase 1: to the recovery in progress, or to a new one if the latest got as far as phase 4.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -124,9 +124,9 @@ find_server_in_restored_cluster() {
   done
 }
 
-# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the gate
-# directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery is
-# needed.
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the start
+# guard's directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery
+# is needed.
 is_phase_4_interrupted() {
   if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -134,14 +134,14 @@ is_phase_4_interrupted() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
-# Exits unless no rollback was interrupted on this host.
+# Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
   if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
   fi
 }
 
-# Exits unless no other recovery is unfinished on this host.
+# Exits unless every other recovery on this host has finished or been rolled back.
 # The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
@@ -160,8 +160,8 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# Prints the recovery host of this host's latest recovery, or nothing. If the file `id` has been deleted, the name of a
-# directory still tells.
+# Prints the recovery host of this host's latest recovery, or nothing. If that recovery's `id` file has been deleted,
+# this falls back on the names of the recovery directories.
 get_recorded_recovery_host() {
   local directory host
   directory=$(get_current_recovery_dir "${DATA_DIR}/plan-recovery")
@@ -172,7 +172,8 @@ get_recorded_recovery_host() {
   done
 }
 
-# For a script that all hosts share, and that runs in a recovery in which this host has already taken part.
+# Sets HOST and RECOVERY_HOST in a script that all hosts share. The recovery host defaults to that of the latest
+# recovery in which this host has taken part.
 select_hosts_of_current_recovery() {
   local recorded
   select_local_host
@@ -180,6 +181,8 @@ select_hosts_of_current_recovery() {
   select_recovery_host "${recorded:-${1:-}}"
 }
 
+# Succeeds if the recovery in a directory has set the old etcd data aside, but has neither started with new data nor
+# finished a rollback.
 is_unfinished_recovery_dir() {
   local directory="$1"
   local state
@@ -202,6 +205,7 @@ begin_or_resume_recovery() {
   create_recovery_dir
 }
 
+# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
 is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
@@ -224,9 +228,9 @@ create_recovery_dir() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
-# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
-# RUN_DIR to free space never keeps a service from starting.
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires a directory that exists only on
+# hosts whose etcd data belongs to this recovery, so a server with old data stays down. That directory is outside
+# RUN_DIR, so that deleting RUN_DIR to free space never keeps a service from starting.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 allow_service_start() {
@@ -236,9 +240,10 @@ allow_service_start() {
 
 block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
+# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Exits unless etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
@@ -256,6 +261,7 @@ require_restored_cluster() {
   require_matching_recovery_number
 }
 
+# Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
 require_accepted_login() {
   local error="$1"
   if is_login_denied "${error}"; then

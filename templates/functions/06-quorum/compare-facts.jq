@@ -1,5 +1,5 @@
-# Reads two restore plans, and describes the first fact in which they differ. The time is not compared, and neither are
-# the databases, which are read from data that is compared, and only for the forecast.
+# Reads two restore plans, and describes the first observed fact in which they differ. Times are ignored. So are the
+# databases: they only serve to predict the outcome, and come from etcd data whose revision is already compared.
 def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
 
 [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]

@@ -14,8 +14,9 @@ require_valid_fenced_option() {
   done
 }
 
-# Exits unless the operator confirms that each unreachable server is off. The plan lists those servers, but never
-# confirms that, because one may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
+# Exits unless the operator confirms that each unreachable server is off. A saved restore plan lists those servers, but
+# does not count as confirmation, because one may have been switched on since. Sets HAS_WAITED if the operator had to be
+# asked.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host
   local -a unconfirmed=()

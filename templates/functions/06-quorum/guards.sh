@@ -1,8 +1,8 @@
-# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
-# changes a decision: only a new check does that.
+# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
+# differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Exits unless phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
-# still stopped, that the original data is unchanged, and that nobody else is recovering. Loads the plan.
+# Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
+# is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
 require_plan_in_force() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -35,7 +35,7 @@ lock_etcd_database() {
   fi
 }
 
-# Exits unless no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
@@ -53,10 +53,10 @@ probe_surviving_server() {
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
-# Exits unless the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this check, because a fenced host may have come back.
-# A phase that does not expose the restored data to other hosts waits only 0.3 s for a connection, because databases are
-# down meanwhile. That is too short for TCP to retransmit a lost packet, so the others wait the default time.
+# Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
+# repeats this check, because a fenced host may have come back. A phase that does not expose the restored data to other
+# hosts waits only 0.3 s for a connection, because databases are down meanwhile. That is too short for TCP to retransmit
+# a lost packet, so the other phases use the default timeout.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   probe_servers_for_quorum "${OTHER_SERVERS[*]}" "${seconds}"
@@ -72,9 +72,9 @@ require_no_other_cluster() {
   fi
 }
 
-# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
-# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
-# is making a plan that is meant to be applied.
+# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
+# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
+# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
 record_leader_elsewhere() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -83,7 +83,8 @@ record_leader_elsewhere() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the plan takes this host's data for current, although a leader was seen while it was at that revision.
+# Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
+# without this host (see record_leader_elsewhere), and the data has not advanced since.
 has_seen_leader_elsewhere() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -99,7 +100,7 @@ require_no_new_leader() {
   fi
 }
 
-# Exits unless a new check has found the same facts as the one that made the plan. Both arguments are files with plans.
+# Exits unless a second run of check.sh has observed the same facts as the first. The arguments are their restore plans.
 require_same_facts() {
   local old_plan="$1" new_plan="$2"
   local change
@@ -107,7 +108,7 @@ require_same_facts() {
   if [[ -n "${change}" ]]; then stop_for_new_check "${change}"; fi
 }
 
-# Ends phase 1 because its plan is out of date. An interactive recover.sh then makes a new plan, and asks again.
+# Exits because the restore plan is out of date. An interactive recover.sh then makes a new one, and asks again.
 stop_for_new_check() {
   local change="$1" fix='run this script again'
   if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi

@@ -20,9 +20,9 @@ assess_quorum_from_probes() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Exits unless no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
-# as down here, so phase 1 must also have the operator confirm that they are off.
-# `source` is `local` if this host's own etcd data is to be restored.
+# Exits unless no server has a leader, and too few voting members can run to elect one. Unreachable servers count as
+# down here, so phase 1 must also have the operator confirm that they are off. `source` is `local` if this host's own
+# etcd data is to be restored.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
@@ -57,8 +57,8 @@ require_quorum_lost() {
   fi
 }
 
-# Exits if a client host's API is up, which takes an etcd with a leader. An out-of-date bundle may list today's servers
-# as client hosts, and would otherwise take their healthy cluster for a lost one.
+# Exits if a client host's API is up, because that needs an etcd cluster with a leader. An outdated bundle may list the
+# current servers as client hosts, and would otherwise mistake their healthy cluster for a lost one.
 require_no_serving_client() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
@@ -84,8 +84,8 @@ get_quorum_not_lost_advice() {
   echo "${advice}"
 }
 
-# Exits unless no etcd listens at the former address of a server that has moved.
-# Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
+# Exits unless etcd has stopped at the former address of every server that has moved.
+# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
 probe_servers_for_quorum() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -97,7 +97,7 @@ probe_servers_for_quorum() {
   assess_quorum_from_probes
 }
 
-# Exits if the latest survey has found a server that has a leader, or might have one.
+# Exits if the latest probes have found a server that has a leader, or might have one.
 require_no_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then

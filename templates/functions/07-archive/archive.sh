@@ -1,5 +1,5 @@
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
@@ -122,7 +122,7 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
+# Runs a tar command or pipeline. Fails if tar finds that the archive is malformed, truncated or lacks a requested file.
 is_tar_archive_readable() {
   local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
   is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
@@ -167,14 +167,15 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # A large snapshot that is about to be extracted is skipped here, so that it is not read twice:
-  # extract_snapshot verifies it before anything is stopped.
+  # With --apply, a large snapshot is not verified here, to avoid reading it twice: extract_snapshot verifies it before
+  # anything is stopped. --skip-snapshot skips a large snapshot too.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
   fi
 }
 
+# Succeeds if the archive that was opened into `directory` is neither encrypted nor compressed.
 is_plain_archive() {
   local directory="$1"
   [[ -z "$(<"${directory}/decoders")" ]]

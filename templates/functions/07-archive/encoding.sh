@@ -17,8 +17,9 @@ get_backup_format() {
   esac
 }
 
-# Exits unless the key that --identity names is not empty.
-# Copies it into memory, because a pipe can be read only once.
+# Exits unless the age private key from --identity, if that is given, has any content.
+# Copies the key to the scratch directory, which is in memory, because it may come from a pipe that can be read only
+# once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -73,13 +74,13 @@ has_decoder_expected_outcome() {
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  # When the system fails to read the file, age still names the part that it was reading, such as the header.
+  # An I/O error is not damage, but age's message would match below, because it names the part that was being read.
   if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
   has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if a backup archive can be decrypted and decompressed to its end. The pipeline is tested with one more
-# program each time, because the failure of one program looks like a truncated file to the next.
+# Succeeds if a backup archive can be decrypted and decompressed to its end. This runs the first decoder alone, then the
+# first two, and so on, because the failure of one program looks like a truncated file to the next.
 is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0

@@ -1,5 +1,5 @@
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
+# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
+# this machine, or else from this host's backup archive.
 
 # Sets the directory of the extracted backup from which the scripts take any file that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }

@@ -1,7 +1,7 @@
 # Checks that a backup destination is on another machine. With a mistyped target, or a share that is not mounted, the
 # copies would silently go to a directory on this host's own disk.
 
-# Prints the server of the network file system that holds a path, or fails if the path is on a local disk.
+# Prints the server of the network file system that contains a path, or fails if the path is on a local disk.
 get_file_server() {
   local path="$1"
   local directory mount type source
@@ -56,7 +56,7 @@ get_local_root_of_remote() {
   call_rclone 60 "${proxy}" backend features "${target}" --quiet | jq -r 'select(.Features.IsLocal) | .Root'
 }
 
-# Exits unless each destination for backups is off this host, and that its program is installed.
+# Exits unless each destination for backups is on another machine, and rsync or rclone is installed for it.
 require_off_host_target() {
   local program="$1" target="$2"
   local problem login
@@ -70,7 +70,7 @@ require_off_host_target() {
   if [[ -n "${login}" ]]; then info "${login}"; fi
 }
 
-# Says that root's credentials are used for a remote target. An operator who uses sudo might expect their own.
+# Prints a reminder that a remote backup target is accessed with root's credentials, not with those of the sudo user.
 describe_backup_target_login() {
   local program="$1" target="$2"
   local login="${target%%:*}"

@@ -7,7 +7,7 @@ get_api_version() {
   api_request 5 -f "${url}/v1/version" | jq -nr 'input.version // "unknown"'
 }
 
-# Prints a number that orders minor releases, or 0 for a development build.
+# Converts a version to MAJOR * 1000 + MINOR, so that releases can be compared. Prints 0 for a development build.
 get_release_number() {
   local version="$1"
   if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
@@ -17,8 +17,8 @@ get_release_number() {
   fi
 }
 
-# Refuses a Control Plane of an older release than the one that wrote the data, and one of a newer release unless the
-# operator allows the upgrade. A development build has no release to compare, and gets a warning.
+# Exits if the Control Plane is of an older release than the one that wrote the data, or of a newer one without
+# --allow-upgrade. A development build has no release number to compare, so it only causes a warning.
 require_compatible_version() {
   local subject="$1" actual="$2" origin="$3" expected="$4"
   local actual_number expected_number
@@ -48,7 +48,8 @@ require_upgrade_allowed() {
   die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
 }
 
-# An image with the tag "latest" is whichever release is the newest on the day of the restore.
+# Exits if the image tag is "latest" and --allow-upgrade is missing, because that may be newer than the backup's
+# release.
 require_pinned_version() {
   local subject="$1" tag="$2"
   local expected number

@@ -1,8 +1,7 @@
-# Exits unless this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
-# or else has a stack file to create one.
-# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, revive (docker swarm init
-# --force-new-cluster), create, or replace (leave the Swarm and create a new one, because this machine's address has
-# changed).
+# Exits unless this machine either manages a Swarm that is usable and has no other recovery in progress, or has a stack
+# file from which to create one.
+# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, force (docker swarm init --force-new-cluster),
+# create, or replace (leave the Swarm and create an empty one, because this machine's address has changed).
 assess_swarm() {
   local node_state
   load_docker_info
@@ -35,8 +34,8 @@ assess_swarm() {
   fi
 }
 
-# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
-# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+# Refuses to create a Swarm while the files of the old one exist. After --force-new-cluster has failed, Docker can
+# report no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
 require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
@@ -69,6 +68,7 @@ require_swarm_manager() {
   esac
 }
 
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster.
 get_swarm_action() {
   local counts reachable others leader
   counts=$(count_other_managers)
@@ -85,8 +85,8 @@ get_swarm_action() {
   fi
 }
 
-# Exits unless the Swarm has kept its quorum since phase 1.
-# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
+# Exits unless the Swarm has kept its quorum since phase 1. A lost manager that returns after --force-new-cluster
+# becomes a manager again, so the Swarm can lose quorum if that machine fails a second time.
 require_swarm_quorum() {
   local counts reachable others
   load_docker_info
@@ -107,8 +107,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
-# port check alone is not enough: a manager that is just returning has not opened its port yet.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
+# containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
 needs_swarm_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -143,8 +143,8 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Exits unless a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
-# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
+# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
 require_swarm_safe_to_reinit() {
   local docker_root free=''
   docker_root=$(get_docker_info .DockerRootDir)
@@ -163,12 +163,12 @@ require_swarm_safe_to_reinit() {
 }
 
 require_no_other_recovery_in_swarm() {
-  local own_node marks
+  local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
+  if [[ -n "${recoveries}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
       'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
   fi
 }
@@ -211,7 +211,7 @@ require_service_or_stack_file() {
   fi
 }
 
-# Prints the options of "docker swarm init" with which a revived Swarm keeps its network settings, separated by spaces.
+# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
 list_force_new_cluster_options() {
   local docker_root="$1"
   local address interface
@@ -221,11 +221,11 @@ list_force_new_cluster_options() {
   {
     jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
   } | paste -sd ' '
 }
 
-# Makes this machine the only manager. `option_list` is from list_force_new_cluster_options.
+# Makes this machine the Swarm's only manager. `option_list` is the output of list_force_new_cluster_options.
 force_new_swarm_cluster() {
   local docker_root="$1" option_list="$2"
   local is_forced='yes'
@@ -234,7 +234,7 @@ force_new_swarm_cluster() {
   # When: the Swarm has other nodes that may have survived
   if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
-  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # The command is not retried: even after a timeout it may still take effect, and a second run would restart the
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
@@ -264,9 +264,9 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# Exits unless Docker's overlay networking is not down.
-# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
-# host's network and works, but the databases on this host are cut off from all others.
+# Exits unless Docker's overlay networking is up, if that can be checked.
+# After --force-new-cluster, Docker's network agent sometimes never starts again (moby/moby#36860). The Control Plane
+# still works, because it uses the host's network, but the databases on this host are cut off from all others.
 require_overlay_networking() {
   if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
     die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
@@ -289,9 +289,9 @@ probe_overlay_networking() {
   fi
 }
 
-# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
-# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
-# Swarm's restart delay elapse during phases 2 to 4.
+# Shuts down each Postgres on this host. After --force-new-cluster, Docker gives each container 10 s to stop. Without
+# etcd, Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and
+# lets Swarm's restart delay elapse during phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)

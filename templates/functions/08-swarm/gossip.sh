@@ -1,9 +1,9 @@
-# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
-# databases off from those on other hosts for up to 90 s.
+# Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
+# those on other hosts for up to 90 s.
 #
-# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
-# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
-# announcement.
+# That command restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try
+# to reconnect only once a minute to a node that has left, but every second to one that has just stopped answering. So a
+# routing rule drops the announcement.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.

@@ -1,4 +1,4 @@
-# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
 
 has_image() {
   local image="$1"

@@ -49,6 +49,7 @@ is_only_manager() {
     <<<"${DOCKER_INFO}"
 }
 
+# Succeeds if the certificates of this Swarm node and of the recovery host have different Swarm IDs.
 has_foreign_swarm_certificate() {
   local docker_root own_id port remote_id
   docker_root=$(get_docker_info .DockerRootDir) || abort
@@ -104,7 +105,7 @@ announce_client_node_replacement() {
   if [[ "${state}" == 'ready as '* ]]; then announce_node_replacement "${host}"; fi
 }
 
-# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
+# Joins the recovery host's Swarm. This uses Docker's API, because the CLI would expose the token in the process list.
 join_swarm() {
   local error
   DOCKER_INFO=$(<"${SCRATCH}/docker-info")
@@ -113,7 +114,7 @@ join_swarm() {
     SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
   build_join_request >"${SCRATCH}/swarm-join"
-  tag_own_image # leaving a Swarm removes the container that names the image
+  tag_own_image # do this first: the image name is read from a container that leaving the Swarm removes
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     demote_own_swarm_manager
@@ -133,7 +134,8 @@ join_swarm() {
   fi
 }
 
-# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
+# Prints the JSON body of Docker's request to join a Swarm. Unless the saved Swarm settings have a listen port, this
+# machine listens on the same port as the manager.
 build_join_request() {
   local address='' listen_address port data_path_address
   # Without an address, Docker advertises the one from which it reaches the manager.

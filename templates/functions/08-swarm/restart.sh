@@ -21,10 +21,10 @@ restart_stale_clients() {
 }
 
 # Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
-# host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
-# restarted under any policy, because Swarm cannot remove a mount without a restart.
-# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster. It
-# skips this host too if all other servers are new, because then no server from the old cluster has rejoined.
+# host last. A server whose service still has a start guard (the bind mount that kept it from starting with old data) is
+# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
+# that joined as a new host, because that server has never seen the old cluster. It skips this host too if all other
+# servers are new, because then no server from the old cluster has rejoined.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
@@ -49,9 +49,10 @@ select_hosts_to_restart() {
   done
 }
 
+# Succeeds if any host has been selected for a restart, or has already been restarted in this recovery.
 has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
-# Restarts hosts together, once every voter is healthy.
+# Restarts the Control Planes of the given hosts at the same time, once every etcd voting member is healthy.
 restart_hosts() {
   local host
   local -A old_task_of=()

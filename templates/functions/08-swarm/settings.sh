@@ -46,8 +46,8 @@ save_settings_and_leave_swarm() {
   leave_swarm
 }
 
-# Prints the named address from the settings, but only if this machine still has that address. The settings may come
-# from a lost machine or a former network.
+# Prints an address from the saved Swarm settings, such as listenAddress, but only if this machine still has that
+# address. The settings may come from a lost machine or a former network.
 get_saved_address_if_local() {
   local name="$1"
   local address

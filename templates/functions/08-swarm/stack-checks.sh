@@ -27,7 +27,7 @@ require_deployable_stack() {
   require_stack_image "${stack}"
 }
 
-# Docker can check a stack file since release 23, but only if the files that it names are installed.
+# Exits if Docker rejects the stack file. Skipped before Docker 23, or if a file that it refers to is not installed yet.
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
@@ -42,8 +42,8 @@ require_valid_stack_syntax() {
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
-# Swarm lacks them.
+# Exits if the stack file uses an external secret, config or network that does not exist. Those are stored in the Swarm,
+# so a new Swarm lacks them.
 require_stack_external_resources() {
   local stack="$1"
   local objects kind name
@@ -128,11 +128,11 @@ require_stack_image() {
   fi
 }
 
-# Exits unless the Control Plane's service is not placed by a host name that this machine no longer has.
-# Without a Swarm leader, the service's constraints cannot be read. The check cannot wait until the Swarm has been
-# revived, because that takes the databases down. So this exits if the last container had another host name and the
-# stack file also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host
-# name may come from "hostname:".
+# Exits unless this machine still has the host name, if any, that the Control Plane's placement constraints require.
+# Without a Swarm leader, the constraints cannot be read, and checking after --force-new-cluster is too late, because
+# that takes the databases down. In that case, this exits if the last container had another host name and the stack file
+# also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host name may come
+# from "hostname:".
 require_unchanged_host_name() {
   local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node

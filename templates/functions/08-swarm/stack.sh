@@ -84,7 +84,7 @@ deploy_stack() (
   with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
 )
 
-# Prints a stack file with the version line that Docker 20.10 needs.
+# Prints a stack file, and adds a `version` line if there is none, because Docker 20.10 requires one.
 add_stack_version() {
   local file="$1"
   cat -- "${file}"
@@ -106,7 +106,7 @@ get_service_node_constraints() {
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
-  # In a new Swarm, every node is new.
+  # Save no constraints for a newly created Swarm, because none of its node IDs can be in the operator's stack file.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
@@ -143,6 +143,7 @@ assess_stack_file() {
   if [[ "${CORRECTED_STACK}" == "$(<"${STACK_PATH}")" ]]; then CORRECTED_STACK=''; fi
 }
 
+# Succeeds if the stack file needs corrections, and STACK_PATH.corrected does not have them yet.
 is_stack_file_update_unsaved() {
   local file="${STACK_PATH}.corrected"
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]

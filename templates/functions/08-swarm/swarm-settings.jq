@@ -1,5 +1,6 @@
 # Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
+# in docker-state.json.
 def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
 
 input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster

@@ -1,7 +1,7 @@
-# Compares this host's data with its backups. `backups` has a line from list_backups for each, highest revision first.
+# Compares this host's etcd data with its backups. `backups` is the output of list_backups, highest revision first.
 
-# Refuses to restore a revision if a backup on this host has a higher one, as after a disk was restored from an image.
-# The backup is not chosen automatically, because it could also come from a recovery that was rolled back.
+# Exits if a backup on this host has a higher revision than the data to restore, as after a disk was restored from an
+# image. That backup is not chosen automatically, because it could come from a recovery that was rolled back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -17,8 +17,8 @@ require_no_newer_backup() {
   done <<<"${backups}"
 }
 
-# Exits because this host's etcd data cannot be used, and offers the best of the alternatives. `file_revision` is that of
-# its database file, if the file is intact.
+# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
+# is the revision of etcd's database file (member/snap/db), if that file is intact.
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"

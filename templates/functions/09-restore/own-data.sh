@@ -78,7 +78,7 @@ skip_newest_raft_snapshot() {
 }
 
 # Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
-# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
+# for the voting members, so this reads the Control Plane's host records from the temporary etcd.
 require_etcd_servers_in_inventory() {
   local root keys key host mode
   root=$(get_etcd_key_prefix)
@@ -87,15 +87,15 @@ require_etcd_servers_in_inventory() {
     host="${key##*/}"
     if is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     mode=$(get_control_plane_etcd_value "/hosts/${host}" | jq -r '.etcd_mode // ""')
-    # Old releases record no mode, so the inventory's word counts for a host that it lists.
+    # Old Control Plane releases do not record etcd_mode, so trust the inventory if it lists this as a client host.
     if [[ -z "${mode}" ]] && is_one_of "${host}" "${HOSTS[@]}"; then continue; fi
     if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${host}"; fi
   done
 }
 
-# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
-# which the restore changes, and phase 3 disarms every alarm. An alarm that names no member puts the data of every server
-# in doubt, so the operator may still choose this host's.
+# Exits if etcd has raised a CORRUPT alarm about this host's data. This must be checked before the restore, which
+# changes the member ID that an alarm names, and before phase 3 disarms all alarms. An alarm that names no member
+# applies to every server equally, so the operator may override it with --from.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then

@@ -12,7 +12,8 @@ prepare_snapshot() {
     revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
     if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_of_unusable_data "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
-  # If the plan has both steps, the check could not tell for certain which is newer, and the higher revision wins.
+  # The restore plan has both steps if check.sh could not tell whether this host's data or the backup is newer. Use the
+  # one with the higher revision.
   if is_planned take-backup && ((BACKUP_REVISION > revision)); then
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
@@ -44,7 +45,7 @@ list_backups_in_plan() {
   jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
 }
 
-# Exits because etcd cannot use this host's data, and offers the backups that the check has found.
+# Exits because etcd cannot use this host's data, and offers the backups that check.sh has found.
 # Rarely: this host's data cannot be used
 die_of_unusable_data() {
   local problem="$1"

@@ -1,6 +1,6 @@
 # Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
-# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
-# credentials are in a data directory or an opened backup.
+# ports, and the service that the inventory describes. These checks do not depend on quorum being lost, so a healthy
+# cluster passes them too. `directory` has the credentials: it is the data directory or an extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
@@ -15,7 +15,7 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Exits unless this machine has the release of the Control Plane that wrote the opened backup.
+# Exits unless this machine has the release of the Control Plane that wrote the backup to be restored.
 # Rarely: a backup is restored
 require_installed_version_of_backup() {
   local version
@@ -24,9 +24,9 @@ require_installed_version_of_backup() {
   require_version_of_backup 'this machine' "${version}"
 }
 
-# Exits unless there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
-# attempt restores the same.
-# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+# Exits unless there is data or a backup to restore, it matches any checksum in the inventory, and a second attempt
+# restores the same data as the first.
+# The arguments are what the inventory says to restore. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
 #   restored   nothing, because phase 2 has already put a snapshot in place
@@ -56,8 +56,8 @@ select_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
-# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
+# Exits instead of suggesting a backup if another server's etcd is running: that server has newer data, and may already
+# have been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
 require_no_running_server() {
   local host listening
   local -a peer_urls=()
@@ -71,7 +71,7 @@ require_no_running_server() {
   done
 }
 
-# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
+# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
 # then lost again, this host's data is newer than the snapshot that the inventory names.
 has_been_restored() {
   local directory stage
@@ -93,6 +93,7 @@ require_unchanged_restore_source() {
   fi
 }
 
+# Exits if the Control Plane is running on the restored data, which it must not do before phase 4.
 require_restored_data_unused() {
   local state stop_command
   state=$(get_service_state)
@@ -148,9 +149,9 @@ die_of_backup_ca_mismatch() {
     "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
-# Exits unless the data to restore is intact and fits on the disk, that the Control Plane has the release that wrote
-# it, and that no server that answers has a higher revision. Unless a source was named, no backup here may have one.
-# Sets LOCAL_BACKUPS, and FILE_REVISION to the revision of the database file of a member that is not running.
+# Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
+# and no server that answers has a higher revision. Without --from, a local backup with a higher revision stops it too.
+# Sets LOCAL_BACKUPS. If this host's etcd is not running, sets FILE_REVISION to the revision of its database file.
 require_usable_restore_source() {
   local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
@@ -186,7 +187,7 @@ get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
 }
 
-# Succeeds if --from names this host's etcd directory, which is how the operator insists on that data.
+# Succeeds if --from names this host's etcd directory, with which the operator chooses that data over any backup.
 is_own_data_requested() {
   local path
   if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -194,7 +195,7 @@ is_own_data_requested() {
   [[ "${path}" == "${DATA_DIR}/etcd" ]]
 }
 
-# Like list_backups, but with the highest revision first. An old snapshot that was just copied here has a new date.
+# Like list_backups, but highest revision first. Dates can mislead: an old snapshot gets a new one when it is copied.
 list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
 
 # Exits because this host's etcd data cannot be used, and lists what could be restored instead.
@@ -207,7 +208,7 @@ die_listing_available_backups() {
   die_offering_backups "${problem}" "${backups}" "${file_revision}"
 }
 
-# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+# Exits unless there is room for the snapshot and the restored data, which can be far larger than a compressed backup.
 require_room_to_restore() {
   local file_size snapshot_size
   file_size=$(get_file_size "${BACKUP_FILE}")
@@ -227,7 +228,7 @@ require_backup_voters_fenced() {
   done
 }
 
-# Exits unless this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
+# Exits unless this host's etcd data is complete and belongs to this cluster, and there is room to restore it.
 require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi

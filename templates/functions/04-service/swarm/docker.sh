@@ -1,6 +1,6 @@
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -30,7 +30,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
@@ -57,7 +57,7 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
-# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
+# Succeeds if a Swarm service, network, secret or config exists. Always fails on a worker, or without a Swarm leader.
 has_swarm_object() {
   local kind="$1" name="$2"
   is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
@@ -78,7 +78,7 @@ probe_replicas() {
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Prints all nodes as a JSON array.
+# Prints all Swarm nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids

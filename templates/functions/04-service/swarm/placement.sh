@@ -1,10 +1,10 @@
-# Prints the node ID in a service's constraints, or nothing.
+# Prints the ID of the Swarm node to which a service is pinned by a node.id constraint, or nothing.
 get_pinned_node() {
   local service="$1"
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
 
-# Prints the state of the node that a service runs on, such as ready or down.
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
@@ -46,14 +46,15 @@ pin_service() {
   fi
 }
 
+# Adds to the effects that the operator confirms: a new Swarm node replaces the host's old one, which is removed.
 announce_node_replacement() {
   local host="$1"
   announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
-# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
-# other error, the node may still exist.
+# Succeeds only if Docker reports that a Swarm node does not exist, for example because it belonged to an earlier Swarm.
+# After any other error, the node may still exist.
 is_unknown_node() {
   local node="$1"
   local error
@@ -84,15 +85,15 @@ start_client_service() {
   run docker_retry service scale --detach "${service}=1"
 }
 
-# Moves a client host's Control Plane service to a new Swarm node. If no registry serves the service's image, the node
-# must already have that image, but a manager cannot check this. A host that is still registered has its old disk, and
-# so has the image under its digest. A new machine can get a digest only from a registry, so its service is changed to
-# use the version tag alone. The placement constraint is changed last, because a rerun takes it as proof that the move
-# is complete.
+# Moves a client host's Control Plane service to a new Swarm node. If no registry serves the image, the node must
+# already have it, which a manager cannot check. A host that the Control Plane still lists has its old disk, and so has
+# the image with its digest. A new machine has at most an image from `docker load`, which has no digest, so its service
+# is changed to use only the version tag. The placement constraint is changed last, because a rerun takes it as proof
+# that the move is complete.
 move_client_service() {
   local service="$1" node="$2" host="$3"
   local old_node image advice
-  # The preflight checks may have missed the new node, if it has joined since or if Docker did not answer them.
+  # Announce the change here too: the preflight checks miss a node that joins later, or if Docker does not answer.
   old_node=$(get_pinned_node "${service}")
   if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_node_replacement "${host}"; fi
   image=$(get_service_image "${service}")

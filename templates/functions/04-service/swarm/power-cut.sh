@@ -1,7 +1,7 @@
-# Exits unless Docker can write its state, and that the clock fits its Swarm certificate.
+# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate.
 # Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
-# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
-# init --force-new-cluster", which renews an expired certificate.
+# takes 20 s to answer without a Swarm leader. The argument is `force-new-cluster` if the calling script can run "docker
+# swarm init --force-new-cluster", which renews an expired certificate.
 require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -59,7 +59,7 @@ require_hostname_constraints_met() {
   done <<<"${constraints}"
 }
 
-# Exits unless the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+# Exits unless this machine's host name meets the placement constraints of its service, if those can be read.
 require_own_service_placeable() {
   local service
   service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum

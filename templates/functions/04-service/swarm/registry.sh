@@ -8,8 +8,8 @@ is_in_registry() {
   return 1
 }
 
-# Unlike is_in_registry, this also succeeds if the registry requires a login, because the Control Plane may have
-# credentials for it.
+# Succeeds if an image's registry either serves the image or asks for a login. A login request counts because the
+# Control Plane may have credentials for that registry.
 is_registry_answering() {
   local image="$1"
   local http_status

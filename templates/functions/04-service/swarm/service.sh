@@ -22,8 +22,8 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Exits unless the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
+# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
 require_service_matches_inventory() {
   local container service
   container=$(get_latest_container)
@@ -143,8 +143,8 @@ stop_service() {
   kill_containers
 }
 
-# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
-# it can miss that the service was scaled down, and would start the task 5 s later.
+# Prints `stopped` if the service has no scheduled task, and otherwise scales it to 0 again. Swarm can miss a scale-down
+# that arrives while it is replacing a task, and would then start the new task 5 s later.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -166,21 +166,21 @@ kill_containers() {
     stopped get_service_state
 }
 
-# Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
+# Starts this host's Control Plane, and removes any start guard that an earlier recovery has left on its service.
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
 # Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
-# no Swarm manager: the service's gate (a bind mount of a missing directory) keeps Swarm from restarting it.
+# no Swarm manager: the start guard (a bind mount of a missing directory) keeps Swarm from restarting it.
 # When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
 # Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
-# caller must first open the gate, by creating the directory without which the service cannot start.
+# caller must first create the directory that the service's start guard requires (see allow_service_start).
 start_returning_service() {
   local recovery_id="$1"
   local replicas
-  # Swarm starts the service by itself once the gate directory exists, unless a rollback has scaled the service to 0.
+  # Swarm starts the service once the start guard's directory exists, unless a rollback has scaled the service to 0.
   replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
@@ -212,7 +212,7 @@ require_no_service_error() {
 }
 
 # Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
-# trying after one failure to rejoin a Swarm that was revived without it.
+# trying if it fails once to rejoin the Swarm after --force-new-cluster was run on another manager.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -224,7 +224,8 @@ probe_returning_service() {
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
 }
 
-# Exits unless a returning host can keep its Control Plane stopped, by the gate or by scaling it down.
+# Exits unless a returning host can keep its Control Plane stopped, either with the start guard or by scaling the
+# service down.
 require_stoppable_service() {
   local leader state is_guarded
   leader=$(probe_swarm_leader)

@@ -1,7 +1,7 @@
-# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
-# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
-# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
-# settings are saved in labels, from which update_and_unblock_service restores them.
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a start guard to its Swarm
+# service. The guard is a bind mount of a directory that exists only after the recovery script on that server has
+# created it. Until then the task fails and Swarm retries it, so it starts as soon as the directory exists. The
+# service's original settings are saved in labels, from which update_and_unblock_service restores them.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -10,7 +10,7 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
+  # Never add the same guard twice. Swarm would keep the task that is waiting for the lost server, but would never
   # schedule it, because that task now belongs to an earlier version of the service.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
@@ -24,14 +24,14 @@ block_start_until_recovered() {
     "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
+# Prints the restart delay that a service had before it got a start guard, or nothing if it has no start guard.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
-# with old data), also removes the gate and restores the original settings.
+# Updates a Swarm service with the given options. If the service has a start guard (the bind mount that keeps it from
+# starting with old data), also removes the guard and restores the original settings.
 update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit

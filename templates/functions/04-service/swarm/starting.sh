@@ -15,8 +15,8 @@ probe_service_start() {
   echo "${state}"
 }
 
-# Exits unless the Swarm does not regard this machine as down, because it starts no service on such a node. After a
-# reboot, a manager's node can stay down although Docker is running and the Swarm has a leader.
+# Exits if the Swarm lists this machine as down, because Swarm starts no service on such a node. After a reboot, a
+# manager's node can stay down although Docker is running and the Swarm has a leader.
 require_node_up() {
   local service="$1"
   local state

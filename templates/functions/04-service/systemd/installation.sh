@@ -9,7 +9,7 @@ list_drop_ins() {
   done
 }
 
-# Prints the values of a setting in the drop-ins.
+# Prints the values of a setting, such as Environment, in the drop-in files of the Control Plane's unit.
 get_drop_in_setting() {
   local name="$1"
   local drop_in

@@ -1,5 +1,5 @@
-# Exits unless the unit's environment does not fix the former address of a host that has moved.
-# The unit's environment takes precedence over the file that apply_new_address writes.
+# Exits unless, on a host that has moved, the systemd unit sets either the new peer address or none. The unit's
+# PGEDGE_PEER_ADDRESSES would override the new address that apply_new_address writes to the configuration file.
 require_no_old_address_in_unit() {
   local environment
   if ! has_own_address_changed; then return 0; fi

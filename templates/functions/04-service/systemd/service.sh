@@ -14,8 +14,8 @@ get_start_command() {
   echo "rm -f ${drop_in} && systemctl daemon-reload && systemctl start ${SERVICE}"
 }
 
-# Exits unless systemd can load the Control Plane's unit, that its configuration matches the inventory, and that the
-# Postgres packages are installed.
+# Exits unless systemd can load the Control Plane's unit, its configuration matches the inventory, and the Postgres
+# packages are installed.
 # The argument is the data directory or an extracted backup. A backup also contains a configuration file.
 require_service_matches_inventory() {
   local credentials_dir="$1"

@@ -34,8 +34,8 @@ get_start_guard_script() {
   echo "check_start ${arguments[*]@Q}"
 }
 
-# Fails only if a peer shows that the cluster was recovered without this host. Unlike other checks, this one passes if
-# no peer answers, because no peer is up yet when the whole cluster boots.
+# The start guard's check, which systemd runs before the Control Plane. Fails only if another server shows that the
+# cluster was recovered without this host. It passes if no server answers, as happens when the whole cluster boots.
 check_start() {
   local host="$1" data_dir="$2"
   local cluster_id peer_url recovered
@@ -74,7 +74,7 @@ get_local_cluster_id() {
 has_recovered_without() {
   local peer_url="$1" host="$2" cluster_id="$3"
   local response
-  # A dead name server gets 1 s in place of the usual 5 s, which would use up the time to connect.
+  # Wait only 1 s for a dead name server, because the usual 5 s would exceed the connection timeout.
   response=$(RES_OPTIONS='timeout:1' curl -q -sf --globoff --noproxy '*' --connect-timeout 2.5 --max-time 8 --http1.1 --include \
     --cacert certificates/ca.crt --cert certificates/etcd-user.crt --key certificates/etcd-user.key \
     "${peer_url}/members") || return

@@ -6,5 +6,5 @@ probe_service_start() {
   if is_one_of "${state}" active activating; then echo starting; else echo down; fi
 }
 
-# Requires nothing, because systemd starts a unit without asking any other machine.
+# Always succeeds. Only Swarm can refuse to start a service because it lists the machine as down.
 require_node_up() { return 0; }

@@ -1,5 +1,5 @@
-# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
-# recovery's gate directory, which does not exist on a host until that host's own script has created it.
+# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a start guard: a
+# bind mount of a directory that does not exist on a server until the recovery script there has created it.
 block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
