@@ -1,4 +1,4 @@
-# Exits unless, on a host that has moved, the systemd unit sets either the new peer address or none. The unit's
+# Exits unless the systemd unit of a host that has moved sets either the new peer address or none. The unit's
 # PGEDGE_PEER_ADDRESSES would override the new address that apply_new_address writes to the configuration file.
 require_no_old_address_in_unit() {
   local environment
