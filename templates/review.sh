@@ -87,10 +87,10 @@ check_checksums() {
   if ! changed=$(list_changed_files); then report_mismatch SHA256SUMS "${changed//$'\n'/, }"; fi
 }
 
-# Root runs these scripts, so nobody else may change them.
+# Reports files that are world-writable, setuid or setgid, or have the wrong execute bit. Root runs these scripts.
 check_modes() {
   local modes mode path expected
-  # A name with a line break is not part of any bundle, and has been reported as such.
+  # Skip names with a line break. No bundle has such a file, so check_extra_files has already reported it.
   modes=$(find . -type f ! -path $'*\n*' -printf '%m %P\n')
   while IFS=' ' read -r mode path; do
     expected=644
@@ -101,8 +101,8 @@ check_modes() {
   done <<<"${modes}"
 }
 
-# Reviewers read each shared function, and the runtime, once. So every copy must be identical. The check has a runtime
-# of its own.
+# Reviewers read each shared function, and the runtime, once. So every copy must be identical. Only check.sh has a
+# different runtime.
 check_shared_functions() {
   local differences name path
   # shellcheck disable=SC2016  # an awk program

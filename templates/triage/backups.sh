@@ -62,7 +62,7 @@ check_backup_file() {
   wait "$!" || status="$?"
   if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_snapshot_checksum "${file}"; then
     echo 'checksum bad'
-  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # else the key may just be wrong
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # an encrypted one may just need another key
     echo 'kind broken'
   fi
   if ((status != 0)); then exit "${status}"; fi

@@ -63,9 +63,9 @@ def is_damaged: .checksum == "bad" or .kind == "broken";
 # Describes what would be lost by restoring this host's data, or this backup, instead of $best, which has the newest
 # data.
 def loss($best):
-  ($best.revision - .revision) as $gap
+  ($best.revision - .revision) as $behind
   | (if .lastWrite and $best.lastWrite then ($best.lastWrite | epoch) - (.lastWrite | epoch) else null end) as $seconds
-  | if $gap > 0 then "\($gap | plural("revision")) behind \($best.host), "
+  | if $behind > 0 then "\($behind | plural("revision")) behind \($best.host), "
       + if $seconds == null then "time span unknown"
         elif $seconds <= 0 then "time span unknown (its files were modified later)"
         else "about \($seconds | duration) of writes" end

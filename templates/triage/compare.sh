@@ -1,4 +1,4 @@
-# triage.sh --compare.
+# Implements triage.sh --compare, which ranks the servers by how new their etcd data is.
 
 # Prints the ranking and the next command. Exits with 78 if no host can be recommended.
 compare_triage_reports() {

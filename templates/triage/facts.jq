@@ -21,12 +21,13 @@ def api_state($probe):
       elif timed_out($probe) then "timeout"
       else "failed" end)};
 
-def clock_gap($probe):
+def clock_skew($probe):
   [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
     - (fields($probe).received | numbers) | fabs][0];
 
-# Classifies the etcd member at one address. A learner keeps reporting a leader that is gone, so a reported
-# leader does not prove quorum. Only a successful health check or API request does.
+# Classifies the etcd member at one address. server_finding in findings.jq says what each state means. A learner keeps
+# reporting a leader that is gone, so a reported leader does not prove quorum. Only a successful health check or API
+# request does.
 def member_state($row; $api):
   fields("client.\($row)").port as $client_port | fields("peer.\($row)") as $peer | fields("metrics.\($row)") as $metrics
   | [bodies("client.\($row)") | objects] as [$health, $member_list]
@@ -49,7 +50,7 @@ def member_state($row; $api):
       clusterId: cluster_id("peer.\($row)"),
       revision: ($metrics.revision // [bodies("peer.\($row)") | objects][0].header.revision),
       raftTerm: [$member_list.header.raft_term | values | tonumber][0],
-      clockGap: clock_gap("client.\($row)"),
+      clockGap: clock_skew("client.\($row)"),
       members: [($members // $member_list.members // [])[] | {name, peerURLs, clientURLs}],
       voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
     };

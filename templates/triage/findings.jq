@@ -33,7 +33,7 @@ def client_finding($verdict):
   | finding($level; "hosts"; "client host \(host_label) \($state)")
     + if $verdict.state == "kept" then {$remedy} else {} end;
 
-# Reports the state of each client host. Those after the first 100 addresses were not probed, and are only counted.
+# Reports the state of each client host. Only the first 100 addresses are probed, so the rest are just counted.
 def client_findings($verdict):
   map(select(.mode == "client"))
   | (.[] | select(.row < 100) | client_finding($verdict)),

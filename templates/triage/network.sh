@@ -16,8 +16,8 @@ start_network_probes() {
 }
 
 # Prints the state of the port, and ends the probe unless the port is open. A closed port proves that the machine is up.
-# Each line overrides the one before, so a probe that is killed while it waits has reported the port as unreachable,
-# or as unknown if it may still have been looking up a name.
+# The last `port` line counts, so a fallback is printed first in case the probe is killed while it waits: `unreachable`,
+# or `null` (unknown) if the delay might come from a DNS lookup.
 require_open_port() {
   local url="$1" authority="${1#*://}"
   local port

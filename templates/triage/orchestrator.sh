@@ -1,7 +1,7 @@
 # The checks of triage.sh that depend on the orchestrator. A bundle includes only those that its cluster needs.
 
-# Checks that the Swarm works on this machine, and otherwise says whether phase 1 can revive it. A revival requires that
-# this machine is still a manager, that the Swarm is not locked, and that the manager is running.
+# Checks that the Swarm works on this machine, and otherwise says whether phase 1 can force a new Swarm cluster. That
+# requires that this machine is still a manager, that the Swarm is not locked, and that the manager is running.
 check_swarm() {
   local state docker_root complaint is_expired='no'
   local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
@@ -13,7 +13,7 @@ check_swarm() {
     die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
   fi
 
-  # Print the node's address for findings.jq, which suggests a manual revival if etcd still has quorum.
+  # Print the node's address for swarm.jq, which suggests running --force-new-cluster by hand if etcd still has quorum.
   get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
   docker_root=$(get_docker_info .DockerRootDir)
   if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then is_expired='yes'; fi
@@ -24,7 +24,7 @@ check_swarm() {
     die 78 'the Swarm is autolocked, so --force-new-cluster would remove every container' \
       "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
   elif [[ "${is_expired}" == 'yes' ]]; then
-    if [[ "${state}" != 'manager' ]]; then echo 'revivable true'; fi
+    if [[ "${state}" != 'manager' ]]; then echo 'can_force_new_cluster true'; fi
     die 78 "this node's Swarm certificate has expired. Do not restart Docker: its manager would not start again" \
       'check the clock. If it is right and the Swarm has no leader, phase 1 forces a new Swarm cluster, which renews the certificate'
   fi
@@ -35,7 +35,7 @@ check_swarm() {
   case "${state}:${MODE}" in
     manager:* | worker:client) ;;
     leaderless:* | recovering:*)
-      echo 'revivable true'
+      echo 'can_force_new_cluster true'
       die 78 'this Swarm manager cannot reach a leader' 'start the other managers; if most are lost, phase 1 forces a new Swarm cluster'
       ;;
     worker:*) die 78 'this server is a Swarm worker, so it cannot be the recovery host' \

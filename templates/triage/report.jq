@@ -3,7 +3,7 @@
 
 # Warns about other servers that are up while their etcd is not listening. Phase 1 stops the Control Plane, so a
 # recovery may already have begun on such a server.
-def look_first:
+def warn_of_begun_recovery:
   .host as $host | [.hosts | to_entries[] | select(.key != $host and .value.etcd == "closed" and .value.api != "409").key]
   | select(. != []) | "First, a recovery may have begun on \(join(", ")). There, run: bash recover.sh --status";
 
@@ -22,4 +22,4 @@ def next_command:
 (({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
   | .findings[] | select(.level == $level.key)
   | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)", "           \(.commands[]?)"),
-(select(.verdict.state == "lost") | look_first, next_command)
+(select(.verdict.state == "lost") | warn_of_begun_recovery, next_command)

@@ -1,10 +1,11 @@
+# The name of the probe whose output describes the orchestrator.
 def orchestrator_probe: "swarm";
 
-# Replaces the advice for a Swarm that has lost quorum while etcd has kept it. Phase 1 would normally revive the
-# Swarm, but it refuses to run while etcd has quorum.
+# Replaces the advice for a Swarm that has lost quorum while etcd has kept it. Phase 1 would normally force a new Swarm
+# cluster, but it refuses to run while etcd has quorum.
 def with_orchestrator_advice($facts; $verdict):
   if .about != "swarm" or $verdict.state != "kept" then .
-  elif $facts.orchestrator_state.revivable then
+  elif $facts.orchestrator_state.can_force_new_cluster then
     .remedy = "start the other managers. If most are lost for good, paste this on one manager only. It restarts "
       + "that host's containers; running managers rejoin within two minutes, and etcd needs no recovery:"
     | .commands = ["docker swarm init --force-new-cluster --advertise-addr \($facts.orchestrator_state.address // $facts.own.address)"]

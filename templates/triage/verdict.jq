@@ -5,7 +5,7 @@ def servers: [.hosts[] | select(.mode == "server").id];
 
 # Converts the probe results into the list of servers that quorum-rule.jq takes. A learner that responds counts as
 # merely running even if it reports a leader, because a learner keeps reporting a leader that is gone.
-def survey:
+def server_states:
   (.data.state | IN("stopped", "copy")) as $has_data
   | [.hosts[].voters[]?] as $voters
   | .hosts | sort_by(.etcd != "leader") | map(select(.mode == "server") | {
@@ -21,8 +21,8 @@ def survey:
 # Lists the voting members as the servers report them, preferring the report of a member that has a leader.
 def voter_lists:
   if all(.hosts[]; .voters == null) and servers_in("leader") != [] then [servers_in("leader")]
-  else survey | reported_voter_lists end;
-def unknown_voters: survey | list_unknown_voters;
+  else server_states | reported_voter_lists end;
+def unknown_voters: server_states | list_unknown_voters;
 
 # True if the local etcd does not respond but may be running. If the inventory has the wrong ports, a healthy
 # cluster does not respond either, which must not be mistaken for quorum loss.
@@ -75,6 +75,6 @@ def verdict_without_leader($quorum):
       else "This host has no etcd certificates: run triage.sh on a server that is up." end] end;
 
 def verdict:
-  (survey | assess_quorum) as $quorum
+  (server_states | assess_quorum) as $quorum
   | (if $quorum.verdict == "kept" then verdict_with_leader else verdict_without_leader($quorum) end) as [$state, $words]
   | voter_lists[0] | {$state, $words, servers: length, quorum: quorum_size};

@@ -6,6 +6,7 @@
 # quorum together with the instances of all single-instance nodes.
 include "natural-order";
 
+# Describes the failure of all of $hosts, plus any $more of the hosts in $among, as a count and in words.
 def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
   count: (($hosts | length) + $more),
   words: ([($hosts | select(length > 0) | join(", ")),

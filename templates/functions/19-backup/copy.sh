@@ -1,5 +1,5 @@
 # Encrypts backups, and copies them off the host. Hosts have no private key, so the local archive stays unencrypted for
-# restores and restore tests.
+# restores and rehearsals.
 
 # Encrypts BACKUP_FILE to the given age recipients, and sets ENCRYPTED_FILE to the result. The new file replaces the
 # previous one in snapshots/encrypted.
@@ -97,8 +97,8 @@ try_transfer() {
   return "${status}"
 }
 
-# Copies a file with rsync. A new file gets the mode of its source, unless a share imposes its own. Such a share also
-# refuses chmod, which rsync reports as a partial transfer. The copy then counts if a second run finds it equal.
+# Copies a file with rsync. Some network shares impose their own file mode and refuse chmod, which rsync reports as a
+# partial transfer. Such a copy counts as a success if a second run of rsync finds that its checksum matches.
 copy_with_rsync() {
   local file="$1" directory="$2"
   local differing status=0 partial=23
@@ -129,7 +129,8 @@ copy_with_rclone() {
   call_rclone "${DEADLINE_TRANSFER}" "${proxy}" copy -- "${file}" "${directory}"
 }
 
-# Fetches the copy of BACKUP_FILE from a target, and compares it with what was sent. The suffix is .age, or empty.
+# Downloads the off-host copy of BACKUP_FILE, and compares it with the file that was sent. The suffix is .age if the
+# copy is encrypted, and otherwise empty.
 verify_off_host_copy() {
   local program="$1" target="$2" proxy="$3" suffix="$4"
   local name="${BACKUP_FILE##*/}${suffix}" sent="${BACKUP_FILE}" fetched="${RUN_DIR}/copy"
@@ -152,8 +153,9 @@ verify_off_host_copy() {
 }
 
 # Succeeds if this file was uploaded, and reading it back has just failed for lack of permission. This checks the
-# output, because neither rclone nor rrsync has a distinct exit status for a denial. Only their own error messages
-# count: the output can also contain the server's login banner, and a word before a slash is the name of a directory.
+# output, because neither rclone nor rrsync has a distinct exit status for a denial. The patterns match only their error
+# messages, because the output can also contain the server's login banner, or a path that has a word such as Forbidden
+# in it.
 is_write_only_target() {
   local program="$1" name="$2"
   local denial='rrsync( error)?: reading from write-only server'
@@ -164,8 +166,8 @@ is_write_only_target() {
     && has_match -E -- "${denial}" "${SCRATCH}/output" && ! has_match -F 'directory not found' "${SCRATCH}/output"
 }
 
-# Checks that the private key in --identity decrypts the backup. Hosts store no private key, so the scheduled restore
-# test cannot make this check.
+# Checks that the private key in --identity decrypts the backup. Hosts store no private key, so the scheduled rehearsal
+# cannot make this check.
 verify_backup_decryption_key() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
   local error status=0

@@ -34,7 +34,8 @@ require_backup_space() {
   fi
 }
 
-# findmnt answers no without a message, unless /etc/fstab is missing or has a line that it ignores.
+# If the directory is not listed, findmnt exits with 1. It then prints an error only if /etc/fstab is missing or has a
+# line that cannot be parsed, and both of those also count as "not listed".
 is_listed_in_fstab() {
   local directory="$1"
   is_successful '^1 ($|.*(no such file|parse error))' findmnt --fstab --mountpoint "${directory}"
@@ -52,8 +53,8 @@ require_backup_disk() {
   require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
 
-# Exits unless no other backup or rehearsal is running here. Takes a lock that keeps other backups and rehearsals
-# (restore tests) from starting. On a host's very first backup, the directory to lock does not exist yet.
+# Exits unless this is the only backup or rehearsal that is running here. Takes a lock that keeps others from starting.
+# On a host's very first backup, the directory to lock does not exist yet.
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
   exec {BACKUP_LOCK_FD}<plan-recovery
@@ -95,7 +96,7 @@ create_backup() {
   has_valid_snapshot_checksum "${STAGING_DIR}/snapshot.db" || exit 3 &
   trailer_check="$!"
   member=$(get_decimal_member_id "${HOST}")
-  require_member_not_corrupt "${member}" # only now, so that an alarm that was raised during the snapshot counts
+  require_member_not_corrupt "${member}" # after the snapshot, to catch an alarm that was raised during it
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db" "${member}"
   has_checksum_job_passed "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
   pack_archive "${SCRATCH}/contents"
@@ -149,14 +150,15 @@ collect_configuration() {
   collect_service_files "${directory}"
   describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
-  if ((size > 8192)); then # see read_archive_head
+  if ((size > 8192)); then # a restore reads only that much before the snapshot: see read_archive_head
     die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
       'remove the large files from before.files or certificates/'
   fi
 }
 
 # Prints the version and settings of the running Control Plane as JSON. They may differ from the inventory. A restore
-# needs the settings, so the backup is incomplete without them. The versions only serve its checks and advice.
+# needs the settings, so the backup is incomplete without them. A missing version is only a warning, because a restore
+# uses the versions only for checks and advice.
 describe_control_plane() {
   local version tls_files etcd_version
   if ! version=$(get_api_version "${API_URL}"); then

@@ -10,7 +10,7 @@ report_failure_impact() {
   jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
 }
 
-# Prints a JSON object that describes the fault tolerance of etcd, of the orchestrator and of each database.
+# Prints one JSON object each for etcd, the orchestrator and every database, which describes its fault tolerance.
 # Besides kind and name, it has readOnly and lastCopy (the fewest host failures that stop writes or destroy the last
 # copy, as a count and in words), offHost (whether there is an off-host backup: yes, no or unknown), and the age of the
 # newest backup.
@@ -35,8 +35,8 @@ assess_tolerable_failures() {
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
-# Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. The backup that it reports is the
-# last archive that this host has copied off the host.
+# Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. Its age is the time since this host
+# last copied a backup to an off-host target.
 describe_quorum_backup_status() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'

@@ -32,7 +32,7 @@ write_archive_head() {
   local directory="$1" target="$2"
   local block
   (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256) || return
-  # Both calls of tar fail, because the archive is cut off.
+  # Both calls of tar are expected to fail, because head deliberately truncates the archive.
   run_tar_on_backup --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
   block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
   [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"

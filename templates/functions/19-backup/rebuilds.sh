@@ -1,8 +1,8 @@
-# Checks, as part of the restore test, that lost database nodes could be rebuilt. A problem only causes a warning,
-# because the Control Plane can be recovered regardless.
+# Checks, as part of the rehearsal, that a lost database node could be rebuilt as a copy of another node. A problem only
+# causes a warning, because the Control Plane can be recovered regardless.
 
-# Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and DOUBTFUL to those in which that is
-# uncertain. Saves the number of problems in each database for watch.sh.
+# Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and DOUBTFUL to those in
+# which that is uncertain. Saves the number of problems in each database for watch.sh.
 check_nodes_can_be_rebuilt() {
   local key database result needs figures=''
   UNREBUILDABLE='' DOUBTFUL=''
@@ -48,8 +48,8 @@ get_node_rebuild_blockers() {
 }
 
 # Warns if spock.failover_slots_database is not set, because a failover may then skip a primary's last commits. The
-# Control Plane does not set it, and setting it needs a restart, so that is best done before an incident. It matters
-# only for a node that has both replicas and subscribers.
+# Control Plane does not set this parameter. Changing it needs a restart of Postgres, which is best done before an
+# incident. The parameter matters only for a node that has both replicas and subscribers.
 warn_of_unsafe_failover() {
   local database="$1" database_file="$2"
   local name instances answers lacking

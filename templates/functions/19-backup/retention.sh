@@ -1,7 +1,7 @@
-# Removes each backup that is beyond the newest `keep` and also more than `hours` old. Counting alone would let backups
-# that are made by hand push out the history, and age alone would let a wrong clock delete all of it. The oldest backups
-# are also removed once all of them use more than `share` percent of their disk. The newest backup and the newest
-# complete backup always stay, and so does every file that these scripts did not name.
+# Removes each backup that is not among the newest `keep` and is also more than `hours` old. With only the count, a few
+# manual backups would displace the older ones. With only the age, a wrong clock could delete every backup. The oldest
+# backups are also removed once all of them use more than `share` percent of their disk. The newest backup and the
+# newest complete backup always stay, and so does every file that these scripts did not name.
 prune_backups() {
   local keep="$1" hours="$2" share="$3"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0

@@ -1,9 +1,9 @@
-# Records each database node's baseline, such as its replication sets and sequences, so that a node that is rebuilt
-# after a loss gets the same configuration.
+# Saves each database node's replication metadata, such as its replication sets and sequences, to etcd. A node that is
+# rebuilt after a loss can then be given the same configuration.
 
 # Starts saving each database's replication sets and sequences to etcd in the background, and waits at most 15 s. A slow
-# database must not delay the off-host copy of the archive that has just been written. Whatever is saved later goes into
-# the next backup.
+# database must not delay the off-host copy of the archive that has just been written. Metadata that reaches etcd after
+# those 15 s is included in the next backup.
 start_saving_node_metadata() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" save_metadata_of_databases &

@@ -77,7 +77,7 @@ if [[ "${job}" == 'check' ]]; then
 fi
 for attempt in {1..20}; do
   if ((attempt > 1)); then sleep "${RETRY_SECONDS:-30}"; fi
-  # A rehearsal gets a fresh backup too: after downtime, its timer may be the first to catch up.
+  # Take a backup before a rehearsal too, because after downtime the rehearsal's timer may fire first.
   bash "${directory}/backup.sh" --host "${host}" --apply
   status="$?"
   # 75 is temporary: etcd is still starting, or another script holds the lock.
@@ -147,8 +147,8 @@ take_first_backup() {
   fi
 }
 
-# Has systemd run the monitoring and a dry run of the backup. A security policy or a drop-in can forbid a service what it
-# allows a root shell, and a timer would then fail unnoticed.
+# Starts the monitoring script and a dry run of the backup through systemd, as the timers will. A security policy or a
+# drop-in may block in a service what works in a root shell, and the timers would then fail unnoticed.
 verify_timers_can_run() {
   local unit="$1@check.service"
   # Change: systemctl start ${name}@check.service (a dry run)

@@ -58,7 +58,7 @@ list_unreachable_hosts() {
 
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
 # that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
-# The inventory describes a loss of quorum, so it does not apply to such a cluster.
+# The inventory's list of destroyed hosts describes a loss of quorum, so it does not apply to such a cluster.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer
@@ -93,7 +93,7 @@ ask_about_lost_hosts() {
   done
 }
 
-# Asks until the answer is valid, and prints HOST=FATE.
+# Asks what will happen to one lost host, until the answer is valid. Prints HOST=DECISION.
 ask_about_lost_host() {
   local host="$1" reattachable="$2"
   local decision
@@ -103,8 +103,8 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. Only a typed no rules it out, even if an earlier run got that answer,
-# because the other servers may have run since then.
+# Asks whether a network partition can be ruled out. The operator has to type `no` in every run, because the other
+# servers may have been started since an earlier run got that answer.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"

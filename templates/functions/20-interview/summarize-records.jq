@@ -3,11 +3,11 @@
 #   1   the client hosts that have a quarantined instance
 #   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored
-#   4   the held nodes, whose promotion is blocked
-#   5   whether earlier removals have left work for the re-add script: yes, maybe or no
+#   4   the held database nodes, whose promotion is blocked
+#   5   whether the re-add script has to restore anything that a removed host had: yes, maybe or no
 #   6   the ID of the latest recovery
-#   7   the incident record, which says how far that recovery has come
-#   8   HOST=STATE for each server that has been set up: see save_set_up_state
+#   7   the value of the key plan-recovery/incident, which says how far that recovery has come
+#   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_set_up_state
 def has_registered: any(.[]; IN($registered / "\n" | .[]));
 def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
   or (.voters and ($servers / " " - .voters | has_registered));

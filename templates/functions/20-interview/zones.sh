@@ -1,7 +1,7 @@
 # Asks once about all lost hosts of a zone. The answer is one word for the zone, such as `return`, and HOST=WORD for each
 # host that is an exception.
 
-# Asks until the answer is valid. Prints HOST=FATE for each host.
+# Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
 ask_about_lost_zone() {
   local zone="$1" hosts="$2" reattachable="$3"
   local default typed decisions
@@ -15,7 +15,7 @@ ask_about_lost_zone() {
   echo "${decisions}"
 }
 
-# Prints the answer that keeps the earlier decisions about these hosts.
+# Prints the default answer for a zone: one that repeats the operator's earlier decisions about these hosts.
 format_zone_decisions() {
   local hosts="$1"
   local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
@@ -29,8 +29,9 @@ format_zone_decisions() {
   echo "${usual}${exceptions}"
 }
 
-# Prints HOST=FATE for each host, or nothing if the answer is not valid. If the answer has only exceptions, the other
-# hosts keep their earlier decisions. Only a single server can be reattached, so that word is valid only in an exception.
+# Parses an answer such as `return host-2=replace`. Prints HOST=DECISION for each host, or nothing if the answer is
+# invalid. If it has no word for the whole zone, the hosts that it does not name keep their earlier decisions.
+# `reattach` is valid only as HOST=reattach.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"
   local word host decision usual=''

@@ -1,9 +1,9 @@
-# Converts the values that describe_facts passes into one document, and adds the objects that it reads to that.
+# Builds the facts for a restore plan from the arguments of describe_facts, and merges in the JSON objects on stdin.
 def lines: split("\n")[] | select(. != "");
 def number: [select(test("^[0-9]+$")) | tonumber][0];
 
 [$hosts | lines | split(" ")] as $rows
-| {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $token_window,
+| {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $invalidate_tokens,
   progress: ($progress / " " | {state: .[0], latestRecovery: .[1]}),
   options: ([$options | lines | capture("^(?<key>[^ ]+) (?<value>.*)")] | from_entries),
   decisions: ($decisions / " " | map(. / "=" | {(.[0]): .[1]}) | add // {}),

@@ -1,5 +1,5 @@
-# Prints what an earlier attempt at phase 1 has left. $plan has the promotion rule and the steps of its plan. If an
-# earlier release has made that attempt, $current and $markers have the same information.
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of that
+# attempt's restore plan. Earlier releases wrote marker files instead, which arrive in $current and $markers.
 def has_marker($name): $markers | contains($name);
 {earlier: {
   promotion: ($plan.promotion // if $current == "" then null else

@@ -1,4 +1,4 @@
-# Words each effect of a restore plan for the operator. Nothing is decided from these sentences.
+# Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
 def names: join(", ");
 def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
 def describe_promotion($condition):

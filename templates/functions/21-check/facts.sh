@@ -1,18 +1,19 @@
-# Collects the facts from which the restore plan follows. The preflight checks have already observed most of them.
+# Collects the facts from which the restore plan is derived. The preflight checks have already observed most of them.
 
-# Prints the facts as JSON. The first argument says whether phase 3 invalidates old auth tokens: never, always or
-# if-needed. The others are further objects, with the facts about the orchestrator.
+# Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
+# tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
 describe_facts() {
-  local token_window="$1" extras=("${@:2}")
+  local invalidate_tokens="$1" extras=("${@:2}")
   local hosts uptime now progress addresses options decisions backup earlier databases
   local digest='' is_new='true' leader_seen=''
   hosts=$(describe_hosts)
   uptime=$(get_uptime)
   progress=$(describe_progress)
   addresses=$(describe_addresses)
-  # A running member may write to its files without changing a key, so its revision identifies its data instead.
+  # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
+  # data is identified by its revision instead.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
-  options=$(list_decisive_options)
+  options=$(list_options_affecting_plan)
   decisions=$(get_lost_host_decisions)
   backup=$(describe_backup)
   earlier=$(describe_earlier_attempt)
@@ -26,10 +27,10 @@ describe_facts() {
     --arg hosts "${hosts}" --arg addresses "${addresses}" --arg destroyed "${DESTROYED_HOSTS}" \
     --arg source "${SOURCE}" --arg digest "${digest%% *}" --arg file_revision "${FILE_REVISION}" \
     --arg backups "${LOCAL_BACKUPS}" --argjson is_new "${is_new}" --arg leader_seen "${leader_seen}" \
-    --arg options "${options}" --arg decisions "${decisions}" --arg token_window "${token_window}"
+    --arg options "${options}" --arg decisions "${decisions}" --arg invalidate_tokens "${invalidate_tokens}"
 }
 
-# Prints how far the recoveries on this host have come.
+# Prints the state of the recovery in RUN_DIR, and the name of this host's current recovery, if it has one.
 describe_progress() {
   local current state
   current=$(get_current_recovery_dir plan-recovery)
@@ -37,11 +38,11 @@ describe_progress() {
   echo "${state}${current:+ ${current##*/}}"
 }
 
-# Prints a line for each host: `client` and the result of describe_client, or `server` and what the survey has found,
-# with any of these marks:
+# Prints a line for each host. A client host's line is `client` and the result of describe_client. A server's line is
+# `server`, its name, the results of probing its etcd, and any of these flags:
 #   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
 #   moving    its address has changed in this run, so its old machine may still be running at the former address
-#   moved     this host has a new address, or the inventory has one that this host's files may lack
+#   moved     this host has a new address, or its files may not have the inventory's address yet
 describe_hosts() {
   local host state marks service_state
   for host in "${SERVERS[@]}"; do
@@ -69,15 +70,15 @@ describe_client() {
   echo "${host} ${state_of["${port}"]}"
 }
 
-# Prints FLAG VALUE for each option of this run that affects the plan.
-list_decisive_options() {
+# Prints FLAG VALUE for each option of this run that affects the restore plan.
+list_options_affecting_plan() {
   local flag
   for flag in "${PLAN_FLAGS[@]}"; do
     if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then printf '%s %s\n' "${flag}" "${OPTIONS["${flag}"]}"; fi
   done
 }
 
-# Prints HOST=FATE for each host that the operator has given up, in this run or earlier in this recovery.
+# Prints HOST=replace or HOST=retire for each such decision, whether made in this run or earlier in this recovery.
 get_lost_host_decisions() {
   load_lost_host_decisions ''
   add_lost_hosts_from_options
@@ -108,7 +109,8 @@ describe_earlier_attempt() {
     --arg current "${current}" --arg markers "${markers}"
 }
 
-# Prints the database nodes in the data that will be restored, or nothing if they are not read.
+# Prints the database nodes in the data that will be restored, as JSON: null if that data cannot be read. Prints nothing
+# with --skip-forecast.
 describe_databases() {
   local file='etcd/member/snap/db' own_revision state
   if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
@@ -124,7 +126,7 @@ describe_databases() {
 
 # Prints the database nodes and the time of this host's last heartbeat, from the given database file or backup.
 # An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
-# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
+# larger than 256 MB or does not fit: it only serves to predict what happens to each node, which is not worth a delay.
 read_state_to_restore() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
@@ -149,8 +151,8 @@ read_state_to_restore() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# If the survey has found a leader on another server, notes the revision at which this host was cut off from it. The check
-# cannot save that evidence on disk, so phase 1 does.
+# If another server has a leader while this host has none, this host was cut off by a network partition. Writes this
+# host's etcd revision to the scratch directory as evidence. check.sh is read-only, so phase 1 saves that file to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then

@@ -3,7 +3,7 @@
 include "natural-order";
 include "orchestrator-plan";
 
-# Reads a node, and prints an effect.
+# Reads a database node, and prints what the restore will do to it, as an effect for the restore plan.
 def forecast_node($facts; $promotion; $running; $destroyed):
   . as {$scope, $leader, $isPaused} | .instances
   | map(.host) as $hosts | ($hosts - $running) as $down | ($hosts - $down) as $up | ($down - $destroyed) as $awaited

@@ -1,5 +1,5 @@
-# Lists what a plan does to the data, each host and each database node. An effect has a subject, a
-# kind, and the fields of that kind.
+# Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
+# (what it affects), a kind, and further fields that depend on the kind.
 include "promotion-rule";
 include "orchestrator-plan";
 include "forecast-nodes";

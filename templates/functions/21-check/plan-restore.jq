@@ -1,4 +1,4 @@
-# Reads the facts, and prints the restore plan without its checksum.
+# Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
 include "promotion-rule";
 include "orchestrator-plan";
 include "list-effects";
@@ -8,21 +8,22 @@ include "describe-effect";
 # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
 def servers_to_fence:
   .host as $host
-  | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_mark("stopped") | not);
-  [.servers[] | select(has_mark("moving") or is_unaccounted_for).id]
+  | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_flag("stopped") | not);
+  [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
   + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-# An old auth token may still be in use wherever an instance or a client host has kept running.
+# Whether phase 3 has to invalidate old etcd auth tokens. An instance or client host that kept running may have one.
 def must_invalidate_tokens:
   .tokenWindow == "always" or (.tokenWindow == "if-needed"
     and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-# Phase 3 may already have trusted primaries that are now in doubt.
+# An earlier attempt at phase 3 may have let the primaries stay. If the promotion rule has changed since, those
+# primaries may now be outdated, so phase 3 has to run again.
 def must_repeat_phase_3($promotion):
   .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
 def steps($promotion):
-  restore_source as $source | (own | has_mark("moved")) as $has_moved
+  restore_source as $source | (own | has_flag("moved")) as $has_moved
   | {"save-snapshot": ($source | IN("own", "freshest")),
     "take-backup": ($source | IN("backup", "freshest")),
     "repeat-phase-3": must_repeat_phase_3($promotion)}
@@ -47,7 +48,7 @@ promotion as $promotion | [effects($promotion)] as $effects
   irreversible: [irreversible_orchestrator_effects,
     {kind: "accepts-writes", text: "the restored cluster accepts writes, which a rollback would lose"},
     (select(any($effects[]; is_promotion)) | {kind: "promotes", text: "promoting a replica"})],
-  # The answer matters only if some node may have replicas.
+  # Ask the operator about a network partition only if some database node may have replicas.
   asksAboutPartition: ($promotion.reason == "partition"
     and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
   facts: .}

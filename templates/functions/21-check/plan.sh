@@ -1,4 +1,4 @@
-# Reads the facts, and prints the restore plan. Its checksum shows later that it has not been damaged or edited.
+# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
 derive_restore_plan() {
   local plan checksum
   plan=$(jq_plan_restore -cS)
@@ -6,12 +6,13 @@ derive_restore_plan() {
   jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the effects of the plan in a file, as lines for announce_planned_effects.
+# Prints the effects of the restore plan in the given file, as lines for announce_planned_effects.
 list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
 describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
 
-# Says why the plan holds every node with replicas, unless the operator has asked for that or is about to be asked.
+# Explains why the restore plan blocks promotion in every database node with replicas. It does so only if the operator
+# may not expect that: --no-partition was given in vain, or there is no prompt to ask about a network partition.
 report_reason_to_hold() {
   local file="$1"
   local reason

@@ -1,5 +1,5 @@
-# Reads the databases' state in etcd, and keeps only what the forecast needs. Patroni's keys can contain passwords, and
-# a plan is shown to other people.
+# Reads the databases' state in etcd, and keeps only the fields that forecast_node needs. Patroni's keys can contain
+# passwords, which must stay out of the restore plan, because other people may review it.
 include "natural-order";
 
 .patroni as $keys

@@ -123,8 +123,8 @@ collect_stack_file() {
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
-    # Update any copy that an earlier recovery has left in plan-recovery/, because the next recovery would use that copy
-    # instead of the one in the backup.
+    # An earlier recovery may have left a stack file in plan-recovery/. Update that file, because the next recovery
+    # would prefer it to the stack file in the backup.
     if [[ -s "${STACK_PATH}" && "$(<"${STACK_PATH}")" != "${exported}" ]]; then
       rewrite_file "${STACK_PATH}" <"${target}"
     fi
@@ -154,8 +154,8 @@ require_service_in_backup() {
   report_new_swarm_settings
 }
 
-# Exits unless a Swarm manager could revive its Swarm, which autolock prevents.
-# A worker is not checked, because a recovery there would create a new Swarm from the stack file.
+# Exits unless a Swarm manager could force a new Swarm cluster, which autolock prevents.
+# A worker is not checked, because a recovery there would create an empty Swarm and deploy the stack file.
 require_recoverable_swarm() {
   local role
   load_docker_info

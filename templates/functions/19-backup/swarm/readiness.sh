@@ -21,8 +21,8 @@ report_images_to_keep() {
   fi
 }
 
-# Prints the images that the Control Plane runs to validate a port or a volume. They come from its version manifest, and
-# may differ from the images that the databases run.
+# Prints the images that the Control Plane runs to validate a port or a volume. They come from its version manifest (the
+# list of Postgres versions and their images), and may differ from the images that the databases run.
 list_validation_images() {
   local container="$1" manifests="$2"
   local versions repository images
@@ -41,9 +41,9 @@ list_validation_images() {
     'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
 }
 
-# Prints the Postgres images from the list that is compiled into the Control Plane, which it uses if it has never
-# downloaded a manifest. The API names the default version but not its image, so this searches the binary for image
-# tags. Fails unless it finds the tag of the default version.
+# Prints the Postgres images from the Control Plane's built-in list, which it uses if it has never downloaded a version
+# manifest. The API names the default version but not its image, so this searches the binary for image tags. Fails
+# unless it finds the tag of the default version.
 list_built_in_images() {
   local container="$1" versions="$2"
   local default pattern program tags

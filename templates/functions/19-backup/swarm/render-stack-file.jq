@@ -12,8 +12,8 @@ def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.st
 def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
   | if . == $deployed then . else sub("(?<tag>:[^:/@]*[0-9][^:/@]*)@.*"; .tag) end;
 
-# The /plan-recovery mount is omitted. A recovery adds it to keep a server from starting with its old data, so it
-# applies to only that recovery.
+# The /plan-recovery mount is omitted. It is the start guard, which a recovery adds to keep a server from starting
+# with its old data, and which applies only to that recovery.
 def volume: select(.Target != "/plan-recovery")
   | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
     + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end

@@ -34,7 +34,7 @@ require_service_in_backup() {
   if [[ ! -s "${directory}/files${CONFIG_FILE}" ]]; then fail_rehearsal "does not contain ${CONFIG_FILE}"; fi
 }
 
-# Prints nothing, because systemd has no quorum that host failures could cost.
+# Prints nothing, because systemd has no quorum to lose, unlike a Swarm.
 assess_orchestrator_tolerance() { :; }
 
 # Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
