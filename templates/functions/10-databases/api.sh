@@ -5,8 +5,8 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-# Prints the databases that --restore-database has named. The API does not list such a database until its restore has
-# created it again.
+# Prints the databases that the operator has asked to restore from their backups, with --restore-database. They are read
+# from etcd, because the API does not list such a database between its deletion and its restore.
 list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
@@ -87,21 +87,21 @@ list_stopped_instances() {
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-# Prints a database's removal record, or an empty record if there is none. This JSON object tracks how far these scripts
-# have got in removing the database's lost hosts and adding them again:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
-#                   A host marked is_postponed has rejoined, and gets the rest of its instances and services in the
-#                   update that opens the new nodes to clients
-#   size            the bytes of the largest surviving instance at the removal
-#   copied          the nodes that these scripts have added, and not yet completed and verified
+# Prints the JSON object in etcd that lists what each removed host of a database had, and tracks how far these scripts
+# have got in adding those hosts back. If there is none, prints such an object without hosts. Its fields are:
+#   hosts           for each removed host, its instances, the spec's nodes and services, and the surviving node with the
+#                   most commits. A host with is_postponed has rejoined, but gets the rest of its instances and services
+#                   only in the update that opens the new nodes to clients
+#   size            the size in bytes of the largest surviving instance at the time of the removal
+#   copied          the new nodes that these scripts have added, but have not finished setting up and verifying
 #   closed          the nodes that reject clients, until the update that opens them has succeeded
-#   voters          the etcd members at the time of the last update; patroni.yaml lists no others
+#   voters          the etcd members at the last database update, which are the only ones that patroni.yaml lists
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
-#   update          the update that these scripts have sent, until it has succeeded
+#   update          the database update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
 #   backup_tasks    for each of those nodes, the backup that these scripts have started
-#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
-# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
+#   deleted         the complete spec of a database that had no node left, saved when its deletion begins
+# The object is kept in etcd because a node's spec can contain secrets, and because it must outlive this host.
 get_host_removal_record() {
   local database="$1" database_file="$2"
   get_record "plan-recovery/removed/${database}" \
@@ -109,8 +109,8 @@ get_host_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
-# Applies a jq program to a database's removal record, the etcd key that tracks the removal and re-adding of its lost
-# hosts. Saves the result both in etcd and in this script's local copy, record.json.
+# Applies a jq program to the JSON object that tracks the removal and re-adding of a database's lost hosts. Saves the
+# result both in etcd and in this script's local copy, record.json.
 edit_removal_record() {
   local database="$1" jq_arguments=("${@:2}")
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -147,7 +147,7 @@ load_database_details() {
 #   stored.json     the spec in etcd
 #   database.json   the API's response
 #   request.json    an update request that changes nothing
-#   record.json     the removal record: the progress in removing the database's lost hosts and adding them again
+#   record.json     the list of what each removed host had, and the progress in adding those hosts back
 load_database() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -220,7 +220,7 @@ record_preexisting_failures() {
   run mv -T -- "${file}.new" "${file}"
 }
 
-# Exits unless the databases which --database names exist. Limits DATABASES to them.
+# Exits unless the databases that --database names exist. If that option is given, limits DATABASES to them.
 select_databases() {
   local named="${OPTIONS[--database]:-}"
   local database

@@ -1,8 +1,8 @@
-# Checks that a rebuilt node has the expected roles, settings and privileges. Reads each node's metadata, in which these
-# are the `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
-# The expected definition is the one that the lost node had at the last backup (the baseline). If the object has changed
-# on a surviving node since that backup, or if there is no baseline, the expected definition is the one on the node that
-# the rebuilt node was copied from.
+# Checks that a rebuilt node has the expected roles, settings and privileges, which each node's metadata lists as
+# `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
+# An object is expected to have the definition that the last backup saved for the lost node. If the backup saved none,
+# or the object has changed on a surviving node since then, the object is expected to match the node that the rebuilt
+# node was copied from.
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node | .metadata as $metadata | .saved_metadata as $saved_metadata

@@ -1,8 +1,8 @@
--- Runs at the start of every Postgres session of these scripts, and overrides the user's settings that could disturb
--- them. In particular, the user's search path could let a user-defined function shadow a built-in one and run as the
--- superuser.
+-- Runs at the start of every Postgres session that these scripts open, and overrides any of the database's own settings
+-- that could interfere. In particular, a custom search path could let a user-defined function shadow a built-in one,
+-- and so run as the superuser.
 -- Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
--- applications and of a row repair still wait.
+-- applications, and those that repair application rows, still wait.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SET ROLE NONE;
 SET search_path = pg_catalog, pg_temp;

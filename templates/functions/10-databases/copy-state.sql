@@ -1,12 +1,12 @@
 -- Returns the progress of Spock's initial copy to this new node:
---   size_mb, applied_mb   the size of its database, and the sum of the positions that it has reached in the WAL of
---                         the other nodes
---   initialized_at        the Unix time of its initdb
---   is_down               a subscription has no worker
---   has_failed            such a subscription has stopped in a step of the copy that Spock cannot retry
---   errors                if a subscription is down, the last three distinct errors in the Postgres log, without those
---                         that only follow from an earlier error. Spock and pg_restore quote the original error inside
---                         their own messages, so only the innermost error of a line is kept
+--   size_mb          the size of its database
+--   applied_mb       the sum of the positions that it has reached in the WAL of the other nodes
+--   initialized_at   the Unix time of its initdb
+--   is_down          whether a subscription is down, which means that it has no worker
+--   has_failed       whether such a subscription has stopped in a step of the copy that Spock cannot retry
+--   errors           if a subscription is down, the last three distinct errors in the Postgres log, except those that
+--                    only follow from an earlier error. Spock and pg_restore quote the original error inside their
+--                    own messages, so only the innermost error of a line is kept
 WITH down AS (
     SELECT sync_status FROM spock.sub_show_status() JOIN spock.subscription ON sub_name = subscription_name
     JOIN spock.local_sync_status ON sync_subid = sub_id AND sync_relname IS NULL WHERE status = 'down'),

@@ -1,8 +1,8 @@
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
-# the creation time in its quarantine record matches the instance's own.
+# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
+# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
+# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
+# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
 [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
 | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
 | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;

@@ -1,7 +1,7 @@
--- Returns what a copy of the schema does not include, such as roles, settings and privileges on the database, as
--- {OBJECT: {definition, sql}}. `definition` is only a hash, because a setting of an application or an extension may be
--- a secret. `sql` recreates the object on a new node. It is omitted where that would be unsafe, as for those settings,
--- which may also be specific to one node.
+-- Lists the objects that are not copied to a new node with the schema, such as roles, settings and privileges on the
+-- database. Returns {OBJECT: {definition, sql}}. `definition` is only a hash, for comparing nodes, because the setting
+-- of an application or an extension may be a secret. `sql` recreates the object on a new node. It is omitted where that
+-- would be unsafe, for example for an application's or extension's setting, which may also be specific to one node.
 WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
   roles AS (SELECT * FROM pg_roles WHERE rolname !~ '^pg_'),
   settings AS (

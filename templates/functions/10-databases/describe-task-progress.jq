@@ -1,6 +1,7 @@
-# Reads a task's log and the result of get_node_copy_progress. Prints one line of progress: the task's latest step, how
-# much data each new node has received, and the lines of $amounts. The step is described only by its type of resource,
-# because the log's messages can quote pgBackRest command lines.
+# Prints one line about the progress of a Control Plane task. Reads the task's log and the result of
+# get_node_copy_progress. The line has the task's latest step, how much data each new node has received, and any further
+# figures in $amounts. The step is described only by the type of resource that it works on, because the log's own
+# messages can quote pgBackRest command lines.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
     patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",
@@ -16,15 +17,16 @@ def describe_resource: {
     scale_service: "a Postgres service", network: "the database's network", job: "a backup schedule"
   }[sub(".*[.]"; "")] // .;
 
-# An update begins by reading the state of every resource, and logs nothing meanwhile.
+# Describes the task's latest log entry, in words that a timestamp will follow. An update logs nothing while it reads
+# the state of every resource at its start, so that step gets its own description.
 def describe_step:
   if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
   elif .message == "refreshing current state" then "inspecting every instance since"
   else "last message at" end;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
-# Report the size and WAL position of a new node only while a copy step is running. After the copy, the node keeps
-# applying the changes of a busy source, so those figures would grow even if the task hangs.
+# Report the size and WAL position of a new node only while it is being copied. Afterwards, the node keeps applying the
+# other nodes' changes, so those figures would keep growing and make a hung task look as if it were progressing.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying

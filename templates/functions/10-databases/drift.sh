@@ -1,6 +1,6 @@
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
-# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
-# find and report those databases. They delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
+# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
+# running. These functions delete nothing.
 
 # Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
 may_have_missed_changes() {
@@ -32,9 +32,8 @@ list_local_instances() {
   done
 }
 
-# Records and prints a warning for each instance on this host that the restored data lacks. The restored etcd has
-# no login for such an instance, so the node picks a primary without considering it, even though it may have the newest
-# commits.
+# Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
+# an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
 warn_of_unknown_instances() {
   local instances unknown when scope instance note
   instances=$(read_etcd_database_state | jq -c .instances)

@@ -1,33 +1,34 @@
-# Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
-# nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
-# add_saved_metadata.
+# Decides which replication sets, subscriptions and sequences each node should have. The input comes from
+# add_saved_metadata: `metadata` describes the nodes as they are now, `saved_metadata` describes them at the last
+# backup, and `rebuilt` names a node that is known to have been rebuilt.
 def nodes: .metadata | keys[];
 
-# Ignores the baseline (the node metadata saved at the last backup) if none of its system identifiers matches a
-# current node. Such a baseline is assumed to belong to an earlier database with the same id.
+# Discards the metadata that the last backup saved, if no node still has the Postgres system identifier that was saved
+# for it. The saved metadata is then assumed to belong to an earlier database with the same id.
 def drop_metadata_of_other_database: if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
   else .saved_metadata = {} end;
 
-# An "original" node has kept its disk, and with it its replication sets and sequences. A rebuilt node has only the
-# defaults of the Control Plane. A rebuilt node is recognized by a new system identifier or, without a baseline, by
-# having been copied from another node.
+# True if $node has been rebuilt, and so has only the Control Plane's default replication sets and sequences. Such a
+# node has a different system identifier than at the last backup or, if no backup has recorded it, has been copied from
+# another node. The other nodes, which have kept their disks and their metadata, are the `original_nodes`.
 def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
   | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
 def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
 def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-# Returns the value that one `part` of the metadata of a rebuilt node had at the last backup. Returns nothing if
-# that part has since changed on a surviving node: the change was then deliberate, and the saved value is out of
-# date.
+# Returns the value that one `part` of the metadata of the rebuilt $node had at the last backup. Returns nothing if the
+# same part has changed on a surviving node since then, because somebody has then changed it on purpose, and the saved
+# value is out of date.
 def recorded($node; part):
   select(all(originals as $other | (.saved_metadata[$other] | part) as $before
     | $before == null or $before == (.metadata[$other] | part); .))
   | .saved_metadata[$node] | part | values;
 
-# Returns the nodes that were not rebuilt, starting with the one from which $node was copied. If the last backup did
-# not record some metadata of the rebuilt $node, these nodes show what that metadata should be.
+# Returns the nodes that were not rebuilt, starting with the one from which the rebuilt $node was copied. Where the last
+# backup has saved no metadata for $node, its metadata is expected to match that of these nodes.
 def models($node): .metadata[$node].source as $source | [originals] | sort_by(. != $source)[];
 
+# True if a sequence's next value has not yet reached the one in $before, in the direction in which the sequence counts.
 def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
 
 def expected_sequence($node; $name):

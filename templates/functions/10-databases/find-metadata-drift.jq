@@ -1,22 +1,24 @@
-# Finds the "gaps" in a database: the replication sets, tables, subscriptions, sequences, views and extensions that are
-# missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last backup (see
-# add_saved_metadata). Prints an array of gaps, in the order in which to fix them. Each has these fields:
-#   node, kind, text   the node that has the gap, the kind of object, and a description
-#   sql                the statement that closes the gap, on that node
-#   is_certain         the statement is known to be right, so no operator has to decide about it
-#   is_of_rebuilt      the gap comes from rebuilding a node
-#   repair             a description of the rows that may be missing because of the gap
+# Finds drift in a database's replication metadata: the replication sets, tables, subscriptions, sequences, views and
+# extensions that are missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last
+# backup (see add_saved_metadata). Prints an array of differences, in the order in which to fix them. Each has:
+#   node, kind, text   the affected node, the kind of object, and a description
+#   sql                the statement that fixes the difference on that node
+#   is_certain         whether the statement is known to be right, so that no operator has to decide about it
+#   is_of_rebuilt      whether the difference was caused by rebuilding a node
+#   repair             a description of the rows that may be missing as a result
 include "expectations";
 
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
 def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-# Spock puts a partitioned table into either of the two default sets, depending on how the table was created, so
-# both count as the same set here. Replication depends only on the sets of the partitions. The parent must still
-# be in some set, or Spock does not copy the partitions to a new node.
+# Returns the replication sets that contain $table on a node. Spock puts a partitioned table into either `default` or
+# `default_insert_only`, depending on how it was created, so both count as `default` for such a table. The choice does
+# not matter, because rows replicate according to the sets of the partitions. The partitioned table must still be in
+# some set, or Spock does not copy its partitions to a new node.
 def membership($table): . as $node_metadata | .tables[$table] | values
   | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
+# Returns the replication sets that $table should be in on $node, or nothing if it is in those sets already.
 def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | membership($table)) as $now
   | if is_rebuilt($node) then
       first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
@@ -56,9 +58,9 @@ def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-# The Control Plane subscribes only to the default sets when it adds a node, in both directions. Any other set is
-# needed if the subscription had it at the last backup. If the backup does not say, the subscriptions between the
-# surviving nodes decide.
+# True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, the
+# subscriptions to and from that node get only the default sets. Another set is needed if the subscription had it at the
+# last backup. If the backup has no such information, the subscriptions between surviving nodes are the model.
 def should_subscribe($node; $provider; $set):
   if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
     any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
@@ -75,9 +77,9 @@ def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_en
     sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
     repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-# Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
-# beginning. If no backup has recorded the sequence, the range of the lost node is unknown, so the suggested
-# statement starts a new range far above all values in use.
+# Finds the sequences that have restarted on a rebuilt node, because copying a node does not copy their values. Each
+# node usually takes its values from a separate range. If no backup has recorded a sequence, the lost node's range is
+# unknown, so the suggested statement starts a new range far above all values in use.
 def sequence_drift: rebuilt_nodes as $node | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | [expected_sequence($node; $name)][0] as $before
   | [.metadata[].sequences[$name] | select(.is_called).next] as $used

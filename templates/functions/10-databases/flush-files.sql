@@ -1,4 +1,4 @@
--- Flushes the file systems of this instance's data directory, and of /etc, where systemd has the instance's unit.
+-- Runs sync on the file systems of this instance's data directory and of /etc, which has the instance's systemd unit.
 -- Writes: nothing new, but it runs sync
 COPY (SELECT WHERE false) TO PROGRAM 'sync -f . /etc';
 SELECT to_jsonb(true)

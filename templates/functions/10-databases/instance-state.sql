@@ -1,16 +1,16 @@
--- The state of an instance:
+-- Returns the state of a Postgres instance:
 --   is_primary, timeline, position   its role, and its timeline and position in the WAL
---   history      a checksum of its timeline history file. Two instances that were promoted separately can have the
---                same timeline number, but different WAL
---   is_replaying it still has WAL to replay, so it may have more commits than it shows. `replay_wait` is the wait
---                event of its startup process
+--   history      a checksum of its timeline history file. This tells apart two instances that were promoted
+--                separately, and so have the same timeline number but different WAL
+--   is_replaying whether it still has WAL to replay, and so may have more commits than it shows. `replay_wait` is the
+--                wait event of its startup process
 --   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
 --                a transaction that Spock applies keeps the commit time of the node where it originated
 --   next_xid     the next transaction id
 --   replicas     the instances that stream from it
 --   slots        the number of its logical replication slots
---   is_read_only refuse-writes.sql is in force
---   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for one to connect
+--   is_read_only whether ALTER SYSTEM has made it read-only, as refuse-writes.sql does
+--   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for a standby to connect
 WITH xids AS (
     SELECT n, (n % 4294967296)::text AS id
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,

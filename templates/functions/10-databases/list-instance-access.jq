@@ -1,7 +1,7 @@
-# Reads the result of read_etcd_database_state, and prints the connection details of each instance: see
-# get_instance_credentials. An instance that a running update has just created is not in the Control Plane's records
-# yet. Its address comes from its Patroni member key, and the superuser certificate of any other instance of the
-# database is valid for it.
+# Reads the result of read_etcd_database_state, and prints each instance's address and superuser certificates, in the
+# format of get_instance_credentials. The Control Plane has not saved those yet for an instance that a running update
+# has just created. Such an instance gets the address in its Patroni member key, and the certificates of another
+# instance of the same database, which are valid for it too.
 .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
 | .["common.postgres_certs"] as $certificates
 | [.["database.instance"] // {} | to_entries[]

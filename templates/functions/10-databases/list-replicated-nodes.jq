@@ -3,9 +3,9 @@
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. If a commit needs only
-#                 some of the listed standbys (quorum mode), no single standby is sure to, so only the primary is listed
-#   instances     each with is_registered: its Patroni has a member key, and so can act on the leader key
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a commit
+#                 needs only some of the standbys (quorum mode), any one of them may lack it, so this is only the primary
+#   instances     its instances. Those with is_registered have a Patroni member key, so their Patroni can take the lead
 . as {$instances, $holds, patroni: $keys}
 | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
   | {$scope, $id, timeline: .value.timeline?}] as $members

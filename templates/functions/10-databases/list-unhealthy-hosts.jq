@@ -1,5 +1,5 @@
-# Reads an update request, its database and the host entries. Prints the hosts that the update needs and that are not
-# healthy, apart from the $removed ones.
+# Prints the hosts that a database update would wait for but that are not healthy, except those in $removed. Reads the
+# update request, the API's description of the database, and the API's list of hosts.
 include "natural-order";
 
 input as $request | input as $database | input as $hosts

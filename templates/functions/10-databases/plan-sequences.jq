@@ -1,6 +1,6 @@
-# Reads the nodes' metadata, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can
-# restore. The last backup must have recorded the sequence. If the sequence was already in use at that backup, it must
-# also fill a column, because only that column's values show how far the lost node advanced the sequence afterwards.
+# Reads the nodes' metadata, and prints a line for each sequence on the rebuilt node that restore-sequence.sql can
+# restore automatically. That requires the last backup to have recorded the sequence. If the sequence was in use by
+# then, it must also supply the values of a column, because only those show how far the lost node advanced it later.
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}

@@ -4,9 +4,10 @@
 # through `run`.
 query_instance() { query_with_reconnect 30 "$@"; }
 
-# Like query_with_timeout, but repeats the statements while the connection to the instance in RECONNECT_TO fails, until
-# the deadline RECONNECT_UNTIL. A promotion sets both variables: its statements are safe to repeat, a network that has
-# just come back can drop connections for several seconds, and the node accepts no writes until they have succeeded.
+# Like query_with_timeout, but if the instance is the one named in RECONNECT_TO, retries after a failed connection until
+# the deadline RECONNECT_UNTIL. Those variables are set only during a promotion, whose statements are safe to repeat.
+# The retries matter there, because a network that has just come back can drop connections for several seconds, and the
+# node accepts no writes until the statements have succeeded.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -21,9 +22,9 @@ query_with_reconnect() {
 }
 
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
-# Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
-# {SUBJECT: ANSWER}}, leaving out the queries that have failed. Connecting takes longer than a query, so each instance
-# gets a single session, and the sessions run in parallel.
+# Postgres, and then three for each query: the INSTANCES to run it on, a LABEL for its result, and the SQL. Prints
+# {INSTANCE: {LABEL: RESULT}}, leaving out the queries that have failed. Connecting takes longer than a query, so each
+# instance gets a single session, and the sessions run in parallel.
 ask_instances() {
   local index instances answers
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
@@ -31,8 +32,8 @@ ask_instances() {
   echo "{${answers}}"
 }
 
-# Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
-# prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
+# Runs one instance's queries in a single psql session, and prints "INSTANCE": {LABEL: RESULT}. psql is told to print
+# "answer LABEL HAS_FAILED" after each result. That output is parsed with awk, because jq garbles long lines of raw
 # input.
 run_queries_in_one_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
@@ -59,6 +60,7 @@ ask_instance() {
   [[ "${answers}" == *'":{"result":'* ]] && jq -c '.[].result' <<<"${answers}"
 }
 
+# Exits because an instance has not answered a query. `undone` tells the operator what is left unfinished as a result.
 die_instance_query_failed() {
   local instance="$1" undone="$2"
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'

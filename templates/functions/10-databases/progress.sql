@@ -4,8 +4,9 @@
 --   is_down        Spock reports the subscription as down
 --   lsn            the position in the provider's WAL at which the subscription would resume. WAL replay does not
 --                  advance this position, so on a replica or after a crash it is too low until the next change arrives
---   replayed_lsn   the highest position that WAL replay has seen. It may refer to an earlier provider of the same name
---   recorded_lsn   the position according to spock.progress. It too may refer to an earlier provider of that name
+--   replayed_lsn   the provider's highest position that WAL replay has seen. If the provider has been replaced, this
+--                  may be a position in the WAL of the earlier node with that name
+--   recorded_lsn   the position according to spock.progress, which may belong to such an earlier node too
 --   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
 --   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
 --   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it

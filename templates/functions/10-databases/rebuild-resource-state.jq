@@ -1,9 +1,9 @@
 # The Control Plane saves its list of a database's resources (the resource state) only at the end of a workflow, so a
 # cancelled workflow leaves that list out of date. This program reads the workflow's history, and prints the state that
 # the workflow would have saved had it failed at that point. Prints nothing if no resource has changed.
-# The input of each step includes the state so far. The steps that share the latest state ran in parallel, and their
-# results are applied to that state. A step without a result counts as failed: a resource that it was creating or
-# deleting may exist, and a resource that it was updating has to be updated again.
+# The history gives each step the resource state so far. The steps that were given the latest state ran in parallel, so
+# the results of all of them are applied to that state. A step without a result counts as failed: a resource that it was
+# creating or deleting may exist, and a resource that it was updating has to be updated again.
 def decode: @base64d | fromjson;
 
 def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path

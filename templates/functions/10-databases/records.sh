@@ -5,8 +5,8 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
+# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
@@ -19,6 +19,7 @@ read_etcd_database_state() {
   printf '%s\n' "${records}"
 }
 
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value

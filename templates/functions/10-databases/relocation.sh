@@ -1,7 +1,7 @@
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-# Exits unless a host that has moved does not have the address of another. Another host may have moved to this address,
-# or have been added at it.
+# Exits unless this host's new address, if it has moved, belongs to no other host. The address can be taken because
+# another host has moved to it, or has been added to the cluster with it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -32,6 +32,7 @@ update_all_patroni_addresses() {
   done <<<"${files}"
 }
 
+# Corrects the addresses of one instance. A marker file exists until its restart, so that a rerun still restarts it.
 update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected

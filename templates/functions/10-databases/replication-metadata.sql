@@ -1,5 +1,5 @@
--- Returns a node's profile: the replication metadata that is local to each Spock node, and may therefore differ on
--- every other node. A replica returns nothing.
+-- Returns a node's replication metadata. Spock does not replicate this metadata, so it can differ from node to node. A
+-- replica returns nothing.
 --   system          its system identifier. A copied node gets a new one, but a restore from a backup keeps the old one
 --   source          the node that it was copied from, if it still subscribes to that node
 --   sets            {SET: [insert, update, delete, truncate]}

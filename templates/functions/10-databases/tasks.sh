@@ -41,7 +41,7 @@ wait_for_task() {
 }
 
 # Polls a task until it finishes. Fails if the task stalls, and describes its state in LAST_STATE. Also fails after a
-# day, because a copy that never catches up with a busy source would appear to make progress forever.
+# day, because a new node that never catches up with a busy source node would appear to make progress forever.
 follow_task() {
   local subject="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5 limit=$((DEADLINE_TASK * WAIT_FACTOR))
@@ -159,8 +159,8 @@ describe_restore_progress() {
   if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
 
-# Flushes the configuration files to disk as soon as a new node's Postgres answers. Waiting for the end of the copy
-# would leave those files exposed to a power cut for what can be hours.
+# Flushes the configuration files of a database's instances to disk as soon as a new node's Postgres answers. Copying
+# the node can take hours, and a power cut must not be able to empty those files in the meantime.
 flush_new_node_files() {
   local database="$1"
   local nodes

@@ -1,5 +1,5 @@
 # If the instances of a held node have diverged, each has commits that the others lack, and only the operator can decide
-# which history goes on. These functions show what each choice would keep.
+# which becomes the primary. These functions show the operator which commits each choice would keep.
 
 report_diverged_instances() {
   local verdict="$1"

@@ -1,10 +1,11 @@
-# Reads {INSTANCE: {commits: ...}} with the results of list-commits.sql from two instances of one node. Prints an object
-# for each of them, or nothing if one has not answered:
-#   instance, other   the two ids
+# Finds where the histories of two instances of one node have forked, and counts the commits on each side. Reads
+# {INSTANCE: {commits: ...}} with their results of list-commits.sql. Prints nothing if one has not answered. Otherwise
+# prints an object for each instance:
+#   instance, other   the ids of this instance and of the other one
 #   forked_after      the time of the last commit that both have, or null if the fork is older than the listed commits
-#   own, received     how many of its own commits, and of those from other Spock nodes, the other instance lacks
-#   is_complete       false if there may be more of them
-# Both instances go on using the same transaction ids after a fork, so a commit is the same only if its time is too.
+#   own, received     how many commits only this instance has: those made on it, and those from other Spock nodes
+#   is_complete       false if there may be more such commits than were counted
+# Both instances go on using the same transaction ids after a fork, so two commits match only if their times do too.
 def agrees($mine; $theirs):
   $mine and $theirs and ($mine[0] == $theirs[0] or $mine[0] == null or $theirs[0] == null);
 def count(condition): [.[] | select(condition)[0] | values] | unique | length;
@@ -12,8 +13,8 @@ def count(condition): [.[] | select(condition)[0] | values] | unique | length;
 map_values(.commits | values) | select(length == 2) | keys as [$a, $b] | . as $commits
 | $commits[$a].shared_range as $of_a | $commits[$b].shared_range as $of_b
 
-# The fork is at the lowest transaction id on which the two disagree. A transaction that was open at the fork can
-# make that id lower than some that both have, so later ids are still compared one by one.
+# Take the lowest transaction id on which the two instances disagree as the fork. That id may belong to a transaction
+# that was still open at the fork, and both instances may have commits with higher ids. So those are compared too.
 | ([$of_a + $of_b | keys_unsorted[] | select(agrees($of_a[.]; $of_b[.]) | not) | tonumber]
   | min // infinite) as $fork
 | any($of_a | keys_unsorted[]; tonumber < $fork) as $is_fork_listed

@@ -1,6 +1,6 @@
-# After a replica of $node has been promoted, compares the commits that it has with those that the subscriber $peer had
-# received from the old primary. Reads the record of the promotion, and then the replication progress of $peer. The
-# result includes:
+# After a replica of $node has been promoted, compares its commits with those that the subscriber $peer had received
+# from the old primary. Reads what was saved in etcd about the promotion, and then the replication progress of $peer.
+# The result includes:
 #   is_ahead   whether $peer has received commits from the old primary that the promoted primary lacks
 #   time       the time of the last commit that both have, or null if $peer has applied none recently
 #   position   an LSN at which $peer can resume without skipping any commit

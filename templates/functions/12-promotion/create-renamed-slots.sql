@@ -1,5 +1,5 @@
--- Creates the slot plan_recovery_PEER for each node in `peers`, unless it exists. Under that name the slot is "parked":
--- it retains WAL, but its subscriber cannot connect to it yet.
+-- Creates a replication slot for each node in `peers`, under the temporary name plan_recovery_PEER, unless it exists.
+-- Under that name the slot retains WAL, but its subscriber cannot connect to it yet.
 -- Writes: pg_create_logical_replication_slot
 SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
 FROM jsonb_array_elements_text(:'peers') AS peer

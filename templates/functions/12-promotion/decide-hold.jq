@@ -2,9 +2,9 @@
 # make Patroni rewind the others and discard their newer commits. So the winner must have the latest commits of every
 # other instance. The node waits for an absent instance, except in three cases: its host is destroyed, the operator has
 # given --promote, or its host is fenced and a survivor has all the WAL that the old primary had reported to etcd.
-# Reads the node, and then the query results from its instances and the servers that are running the old cluster. Prints
-# the node with the first `outcome` that applies from the list at the end. `missing` has the instances that cause the
-# outcome. $named is the value of --promote.
+# Reads the node, and then the results of querying its instances and of looking for servers that still run the old
+# cluster. Prints the node with the first `outcome` that applies from the list at the end. `missing` has the instances
+# that cause the outcome. $named is the value of --promote.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
@@ -36,10 +36,12 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($instances | map(select(.id | is_named))[0]) as $chosen
 | ($chosen != null or ($node.database | is_named)) as $is_forced
 
-# $answered has the instances that have answered and whose WAL position can be compared, most advanced first.
-# $others has all the other instances. Among those, $starting should answer soon, and $replaying are those
-# of them that are still applying WAL. $absent will not answer until their hosts return, and have to be waited for.
-# $returning are all whose host is not destroyed.
+# Sort the node's instances into these groups:
+#   $answered    have answered with a WAL position that can be compared. The most advanced comes first
+#   $others      all the rest, from which the following groups are taken
+#   $returning   are on a host that is not destroyed
+#   $starting    should answer soon. Those in $replaying are running, but are still applying WAL
+#   $absent      will not answer until their hosts return, and have to be waited for
 | ($instances | map(select(is_comparable))
   | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
 | ($instances - $answered) as $others
@@ -58,11 +60,12 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   | {winner: ., outdated: list_outdated($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best
 
-# A comparison that has failed is tried again before anybody has to choose, and before any data is set aside.
+# $is_uncompared is true if a query that compares the commits of two instances has failed. The caller then tries again,
+# rather than asking the operator to choose or setting an instance's data aside.
 | any($answered[] as $one | $answered[] | select(.id != $one.id and .state.commits) | . as $other
   | $one | has("contains:\($other.id)"); not) as $is_uncompared
 
-# $complete has the commits of every other instance that has answered, so it is safe to suggest.
+# $complete is an instance that has the commits of all others that have answered, so it can be suggested for --promote.
 | ($candidates | map(select(all(.outdated[]; is_comparable | not)))[0].winner.id) as $complete
 
 | $node + {$answered, $returning, $complete, old_cluster: $answers.old_cluster}

@@ -1,5 +1,5 @@
-# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
-# script that starts it.
+# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
+# script, and of every script that starts it.
 
 announce_held_nodes() {
   local holds="$1"

@@ -1,6 +1,6 @@
--- Runs on a promoted primary, and returns the LSN at which subscriber `peer` should resume: just after the commit at
--- `time`, the last one that both nodes have. The subscriber's own LSN cannot be used, because it is too low after a
--- crash. The promoted primary's copy of the slot may be behind too, and would then send rows twice.
+-- Runs on a promoted primary, and returns the LSN at which subscriber `peer` should resume. That is just after the
+-- commit at `time`, the last one that both nodes have. Neither stored position can be used instead: the subscriber's
+-- own LSN is too low after a crash, and the primary's copy of the slot may be behind. Either would send rows twice.
 -- Spock converts a time to an LSN by reading the slot's WAL until it finds a later commit, so an empty transaction is
 -- committed first. Returns no row if the slot is missing or invalid, because there is then no WAL to read.
 -- Writes: an empty transaction

@@ -1,7 +1,7 @@
 # Lists the work that the promote script can do now. Reads the result of read_etcd_database_state, and prints the held
-# nodes, the quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion
-# can proceed in two cases. Either the new primary still has to be prepared for writes, or another node that still has
-# to be compared with it now has a primary or has been removed.
+# nodes, the quarantined instances on $host, and the nodes whose unfinished promotion can continue. A promotion can
+# continue if the new primary still has to be prepared for writes. It can also continue if a subscriber that has not
+# been compared with the new primary yet now has a primary of its own, or has been removed from the database.
 . as {$instances, patroni: $keys}
 | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
 (.holds | keys[]), (.quarantine[] | select(.host == $host).id),

@@ -1,11 +1,11 @@
-# Finds the subscribers that can resume replication from a promoted node now. Reads the result of
-# read_etcd_database_state, a database, and the replication metadata ("profile") that each of its primaries has
-# returned. Prints these lines:
+# Finds the subscribers (peers) that can resume replication from a promoted node now. Reads the result of
+# read_etcd_database_state, the API's description of a database, and the replication metadata that each of its primaries
+# has returned. Prints these lines:
 #   1      the nodes to wait for: those that have not answered, but are promoted or have an instance on $host
 #   2      the primaries that have answered
 #   3      the promoted nodes and their peers that have not answered, or `-`
-#   rest   one for each peer that can be handled now: the promoted node's scope, the peer, the promoted node's primary,
-#          the peer's primary or `removed`, and the promoted node's slots
+#   rest   one for each peer that can be handled now: the promoted node as DATABASE:NODE, the peer, the promoted node's
+#          primary, the peer's primary or `removed`, and the promoted node's slots
 input as {$holds, $promotions} | input as {$id, $spec, $instances}
 | INDEX(input | to_entries[] | (.value.node_metadata | values) + {instance: .key}; .node) as $metadata
 | [$spec.nodes[].name | select($holds["\($id):\(.)"] | not)] as $unheld

@@ -7,8 +7,9 @@
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Applies the restore plan's rule for promotions to each node with replicas. Under `hold-all`, every node is held. Under
-# `keep-primaries`, a node is held unless its primary is on a host that the check has found to have kept running.
+# Holds the nodes with replicas that the restore plan considers unsafe to promote. If the plan's rule is `hold-all`,
+# that is all of them. If it is `keep-primaries`, a node is held unless the plan lists its primary's host as still
+# running.
 block_unsafe_promotions() {
   local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
   lost_hosts="${lost_hosts// /,}"
@@ -35,10 +36,10 @@ record_restored_leaders() {
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-# Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
-# plan's lost hosts as fenced, because a later promotion need not wait for those, as in an ordinary failover.
-# If Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can
-# confirm that the primary is gone.
+# Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
+# records which hosts are fenced, so that a replica that has caught up can later be promoted without waiting for them,
+# as in an ordinary failover. If Patroni is paused, no host is recorded as fenced: a paused Patroni does not demote its
+# primary, so only the operator can confirm that the primary is gone.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -61,8 +62,8 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
-# Makes a held node wait for its instances on fenced hosts too. Those hosts have been running the old cluster, so a
-# surviving replica that had caught up before the incident may no longer have every commit.
+# Clears a held node's list of fenced hosts, so that its promotion waits for the instances on those hosts too. The old
+# cluster has turned out to be running, so they may have newer commits than a replica that had caught up before.
 wait_for_fenced_instances() {
   local scope="$1" verdict="$2"
   local record
@@ -129,9 +130,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
-# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
-# the nodes of those instances are about to be held again.
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files in
+# plan-recovery/holds/ can still list a hold that another host has ended. If a rollback has stopped instances, those
+# files are read too, because they list the nodes that will be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then

@@ -2,8 +2,8 @@
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
 # Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. If
-# an instance cannot be compared, the node stays held. The exceptions are that its host is fenced and a survivor had
-# caught up, or that the operator decides to go on without the instance.
+# an instance cannot be queried, the node stays held, with two exceptions: the instance's host is fenced and a surviving
+# instance had caught up, or the operator decides to go on without the instance.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
 
@@ -70,7 +70,8 @@ promote_held_nodes_when_ready() {
   done
 }
 
-# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
+# Prints the work that is left for the promote script: held nodes, unfinished promotions, and this host's quarantined
+# instances.
 list_pending_promotions() {
   local records="$1"
   { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V

@@ -7,17 +7,17 @@
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Keeps Patroni from starting an instance, by revoking its etcd role. Also saves `record` in etcd, which is {timeline,
-# position, history} and says how much WAL the node's primary has. The instance's WAL is later checked for commits
-# beyond that point.
+# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves `record` in etcd, which is
+# {timeline, position, history} and says where the WAL of the node's primary ends. Before the instance may rejoin, its
+# own WAL is checked for commits beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # An instance that lacks its etcd role is already quarantined. Keep its earlier record, which has the lower WAL
-  # position, so that the later search for commits that the primary lacks covers more WAL.
+  # An instance that lacks its etcd role is already quarantined. Keep the WAL position that was saved then: it is lower,
+  # so the later search for commits that the primary lacks covers more WAL.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -38,9 +38,9 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# For a node whose primary has survived, quarantines the replicas that are on lost hosts. One of them may have been
-# promoted without this host's knowledge: if this host was cut off by a partition before the other servers failed, its
-# etcd data only looks current.
+# For a node whose primary has survived, quarantines the replicas that are on lost hosts. This is a precaution: if a
+# partition cut this host off before the other servers failed, one of those replicas may have been promoted, and the
+# restored etcd data would not show that.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance

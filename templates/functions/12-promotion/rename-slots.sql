@@ -1,6 +1,6 @@
--- Parks the slot of each subscriber: renames it to plan_recovery_NODE, so that it retains its WAL but the subscriber
--- cannot connect. A slot is dropped without a copy if it is invalid, if it points beyond the end of this instance's
--- WAL, or if the instance is still replaying WAL.
+-- Renames each subscriber's slot to plan_recovery_NODE, so that the slot retains its WAL but the subscriber cannot
+-- connect. Renaming means copying the slot and dropping the original. The slot is only dropped, and not copied, if it
+-- is invalid, if it points beyond the end of this instance's WAL, or if the instance is still replaying WAL.
 -- Writes: pg_terminate_backend, pg_copy_logical_replication_slot and pg_drop_replication_slot
 DO $$ DECLARE slot record;
 BEGIN

@@ -24,7 +24,8 @@ select_instances_to_stop() {
   fi
 }
 
-# Exits unless each instance that the original data could promote wrongly can be stopped, or is confirmed as stopped.
+# Exits unless each instance that Patroni could wrongly promote after the rollback can be stopped, or is confirmed as
+# stopped. The operator confirms that with --stopped.
 require_stoppable_instances() {
   local scope instance host
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
@@ -46,9 +47,8 @@ stop_outdated_instances() {
   done <<<"${OUTDATED}"
 }
 
-# Deletes this host's files that list the nodes whose promotion is blocked, because a rollback discards the etcd keys
-# that block those promotions. A node's file is kept if the rollback has stopped one of its instances, because that node
-# will be held again.
+# Deletes this host's files in plan-recovery/holds/, which list the held nodes, because a rollback discards the holds in
+# etcd. A node's file is kept if the rollback has stopped one of its instances, because that node will be held again.
 delete_obsolete_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do

@@ -2,8 +2,8 @@
 #
 # Problem: a subscriber may have received more WAL from the old primary than the promoted replica has. The subscriber
 # would resume at that higher LSN, and skip everything that the new primary writes below it.
-# Rule: before the promotion, the replica's Spock slots are "parked", which means renamed. A subscriber gets its slot
-# back only after its position has been checked and corrected.
+# Rule: the replica's Spock slots are renamed before the promotion. A slot gets its name back only after its
+# subscriber's position has been checked and corrected.
 # Reason: a subscriber cannot connect to a renamed slot, but the slot still retains WAL. So the check can wait until the
 # subscriber's host returns.
 #
@@ -14,9 +14,9 @@
 #   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see SQL_LIST_PEERS.
 #                 sent_until is added when the peer is checked: the time up to which it has this node's commits
 
-# Terminates any process that is using one of a replica's Spock slots. Then prints {obstacle, progress, peers}: any
-# reason why the slots cannot be renamed, and the state of replication with each other node. Fails if a query gets no
-# answer, unless an obstacle has been found.
+# Terminates any process that is using one of a replica's Spock slots. Then prints {blocker, progress, peers}. `blocker`
+# is the reason, if any, why the slots cannot be renamed, and the other two describe the replication with each other
+# node. Fails if a query gets no answer, unless a blocker has been found.
 free_and_inspect_spock_slots() {
   local database="$1" name="$2" instance="$3"
   # When: the database has other nodes

@@ -21,6 +21,7 @@ finish_promotions() {
   wait_for_jobs # reports failed jobs last, so that one failed node does not block the others
 }
 
+# Lets the other nodes of a database replicate from its promoted nodes again, and records any commits they have missed.
 resume_subscribers() {
   local database="$1" records="$2"
   local plan name primaries silent pair scope peer own theirs slots progress
@@ -90,6 +91,8 @@ require_promotions_finished() {
   fi
 }
 
+# Gives one subscriber (`peer`) its replication slot on a promoted node back. `own` is the promoted node's primary, and
+# `theirs` is the subscriber's primary, or `removed` if the subscriber has left the database.
 resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
@@ -106,6 +109,8 @@ resume_subscriber() {
   run query_instance "${database}" "${own}" "${name}" "${sql}"
 }
 
+# Records the commits that either the subscriber or the promoted node lacks, and makes the subscription resume after the
+# last commit that both have. The arguments are those of resume_subscriber.
 correct_subscriber_position() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
   local database="${scope%%:*}" node="${scope#*:}" record state losses loss
@@ -163,9 +168,9 @@ record_skipped_commits() {
   save_promotion_progress "${scope}" "${record}"
 }
 
-# A subscriber may have skipped a provider's commits from the time `after` onward. Prints when that period ends, which
-# is just before the next commit that the subscriber has applied from the provider. `from` and `to` are the primaries of
-# the provider and the subscriber. Fails if either does not answer, or if the subscriber does not catch up.
+# Prints the end of the period, beginning at the time `after`, in which a subscriber may have skipped a provider's
+# commits. The period ends just before the next commit that the subscriber has applied from the provider. `from` is the
+# provider's primary, and `to` the subscriber's. Fails if either does not answer, or the subscriber does not catch up.
 find_end_of_skipped_commits() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up
@@ -176,9 +181,9 @@ find_end_of_skipped_commits() {
   ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
 }
 
-# Checks whether a subscriber has skipped commits of a provider. Finds the period after a promotion from which the
-# subscriber has applied no commit. If the provider did commit in that period, prints {node, origin, after, before}.
-# Otherwise prints nothing.
+# Checks whether a subscriber has skipped commits of a provider after a promotion. First finds the period for which the
+# subscriber has none of the provider's commits. If the provider did commit in that period, prints {node, origin, after,
+# before}: the subscriber, the provider, and the start and end of the period. Otherwise prints nothing.
 find_skipped_commits() {
   local database="$1" name="$2" direction="$3"
   local provider from subscriber to after before sql answer

@@ -25,8 +25,8 @@ probe_diverged_commits() {
       echo possible && return
     fi
   done
-  # Without a position, the recovery has promoted nothing, and an instance that was never promoted has no commits of its
-  # own.
+  # No WAL position was saved if the node's primary survived, and so the recovery promoted nothing. This instance was
+  # then a replica, and the loop above has found no promotion of it, so it cannot have commits of its own.
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
 }
 
@@ -101,8 +101,8 @@ is_end_of_wal() {
 }
 
 # Classifies the commits in pg_waldump's output. Prints `none` if there are no commits, `own` if any originated on this
-# instance, and `replicated` if all came from other Spock nodes. If all were replicated into a database with only one
-# node, they cannot have come from Spock. No other node is then known to have them, and the result is `possible`.
+# instance, and `replicated` if all came from other Spock nodes. In a database with only one node, replicated commits
+# cannot have come from Spock, so no other node is known to have them. The result is then `possible`.
 classify_commits_by_origin() {
   local instance="$1" records="$2"
   local database description commits own

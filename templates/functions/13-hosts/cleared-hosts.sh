@@ -2,8 +2,8 @@
 #
 # Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
 # whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
-# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
+# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
 list_hosts_cleared_of_old_data() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
@@ -21,10 +21,10 @@ delete_host_cleared_records() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
-# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
-# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
-# re-add script runs there and inspects the disk itself.
+# Prints nothing unless this host still has to set the data of its dropped instances aside. On the recovery host, prints
+# the directories to move. On any other host, prints the databases that are waiting for this host to confirm in etcd
+# that it has moved their directories. The recovery host need not confirm anything, because the script that adds the
+# instances back runs there, and inspects the disk itself.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -34,8 +34,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
-# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
+# Prints the directories of this host's instances that have been dropped. etcd's list of removed hosts is not proof of
+# that, because it is written before the API request, which may fail. So each database's current spec is checked too.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec

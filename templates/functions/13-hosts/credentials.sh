@@ -27,8 +27,8 @@ make_credentials_synchronous() {
   fi
 }
 
-# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
-# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
+# Tells the operator of a client host to run sync after the join. A client host is joined by a script on the recovery
+# host, which cannot flush the client's disk. A server needs no advice, because it runs its own script, which does.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"

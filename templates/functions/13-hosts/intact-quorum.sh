@@ -1,9 +1,9 @@
-# Supports replacing a host in a cluster that has kept its quorum. Phases 1 to 4 are not needed then. But the later
-# scripts expect the recovery ID that phase 4 writes to etcd, so that ID is written here instead.
+# Supports replacing a host in a cluster that has kept its quorum, where phases 1 to 4 do not run. The scripts that
+# remove and add hosts expect the recovery ID that phase 4 would write to etcd, so these functions write it instead.
 
-# Exits unless the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
-# this also accepts a cluster that this plan has not restored. It then sets MUST_PUBLISH_RECOVERY_ID, which means that a
-# recovery ID still has to be written to etcd.
+# Exits unless the cluster has quorum, is not split in two, and has no unfinished recovery. Unlike
+# require_restored_cluster, this also accepts a cluster that this bundle has not restored. It then sets
+# MUST_PUBLISH_RECOVERY_ID, which means that a recovery ID still has to be written to etcd.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"

@@ -1,7 +1,6 @@
-# Exits unless no rollback was interrupted on this host.
-# Sets RUN_DIR, the directory for this recovery's state. A joining host has no etcd login yet, and so cannot read the
-# recovery's ID. It therefore reuses the directory of an unfinished attempt if there is one, and otherwise chooses a new
-# one.
+# Exits unless any rollback that was begun on this host has finished.
+# Sets RUN_DIR, the directory for this recovery's state. A joining host has no etcd user yet, and so cannot read the
+# recovery's ID. It therefore reuses the directory of an unfinished attempt if there is one, or else chooses a new one.
 select_run_directory_for_join() {
   select_latest_recovery_dir
   require_no_partial_rollback
@@ -17,7 +16,7 @@ has_joined() {
   [[ "${api_state}" == 'serving' ]]
 }
 
-# Exits unless the cluster no longer has an entry for the joining host.
+# Exits unless the Control Plane has no record of the joining host, so that the host can join as a new one.
 require_host_not_registered() {
   local host="$1"
   if is_registered "${host}"; then

@@ -2,7 +2,8 @@
 # directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
 # node.
 
-# Exits unless no directory of a dropped database instance is a mount point.
+# Exits unless the directories of dropped database instances are ordinary directories, not mount points. A mount point
+# cannot be renamed, and so cannot be set aside.
 require_no_instance_mount_points() {
   local directories
   directories=$(list_instance_directories)

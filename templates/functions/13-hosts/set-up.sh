@@ -1,8 +1,9 @@
 # Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
 #
 # Problem: those are files on the server, so a replacement lacks them, and no other host can see that.
-# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run there, and `removed`
-# after its --remove. Removing the host turns `installed` into `pending`, until that script succeeds on the new machine.
+# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run on HOST, and
+# `removed` once it has run with --remove. Removing the host from the cluster changes `installed` to `pending`, until
+# the install-timer script succeeds on the new machine.
 # Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
 
 get_set_up_state() {
@@ -18,15 +19,16 @@ save_set_up_state() {
 
 has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
 
-# Succeeds if this server is meant to be set up, and is not. The argument is the value of its key. A recovery host that
-# has restored a backup on a new machine was never removed, so its key still says `installed`.
+# Succeeds if this server should have backup and monitoring timers, but still lacks them. `state` is the value of its
+# etcd key plan-recovery/set-up/HOST. That can be `installed` although the timers are missing: a recovery host that has
+# restored a backup on a new machine was never removed from the cluster, so its key did not change to `pending`.
 is_set_up_due() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
 
-# Records that a server that is being removed has to be set up again. Earlier releases wrote no key, so a server without
-# one is taken to be set up like this host.
+# If a server that is being removed had backup timers, records in etcd that its replacement needs them too. Earlier
+# releases did not record which servers have timers. If etcd does not say, the server is assumed to match this host.
 record_lost_set_up() {
   local host="$1"
   local state
@@ -38,8 +40,8 @@ record_lost_set_up() {
   fi
 }
 
-# Writes the key before the first backup is taken, so that this backup has it. A set-up that is due stays `pending` until
-# that backup has succeeded.
+# Records in etcd that this server has backup timers. This is done before the first backup, so that the backup includes
+# that key. On a replacement for a server that had timers, the key stays `pending` until that backup has succeeded.
 record_start_of_set_up() {
   local state
   state=$(get_set_up_state "${HOST}")
@@ -47,7 +49,8 @@ record_start_of_set_up() {
   save_set_up_state "${HOST}" "${state}"
 }
 
-# The timers can be removed while etcd is down, so a failure is only a warning.
+# Records in etcd that this server's backup timers were removed on purpose, so that a recovery does not install them
+# again. The timers may be removed while etcd is down, so a failure only causes a warning.
 record_removal_of_set_up() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! load_credentials "${DATA_DIR}" || ! save_set_up_state "${HOST}" removed; then

@@ -1,4 +1,4 @@
--- Returns the size of this instance's databases, the free space on the disk that holds its WAL, and its average WAL
+-- Returns the size of this instance's databases, the free space on the disk that contains its WAL, and its average WAL
 -- volume per second since the statistics were reset, all in bytes.
 -- Writes: a temporary table, for the output of df, which it runs
 CREATE TEMP TABLE disk (line text);

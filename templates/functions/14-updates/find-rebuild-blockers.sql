@@ -1,5 +1,5 @@
 -- Checks whether a new node could be copied from this one, by reading only the catalogs. Returns:
--- `obstacles`, as [{text, is_blocking}]. A blocking obstacle is certain to cause a failure, and the others only may.
+-- `blockers`, the problems found, as [{text, is_blocking}]. With is_blocking the copy will fail; without, it may fail.
 -- `needs`, the versions of Postgres and of the extensions that the new node's host must have installed.
 -- `offset`, the UTC offset of the session's time zone.
 WITH members AS (

@@ -1,6 +1,6 @@
 # Lists everything that could prevent adding a node to a database that has $survivors other nodes. Reads the database,
-# the API's list of hosts, and each instance's result of SQL_FIND_REBUILD_BLOCKERS. Combines the problems that the instances
-# have found with those of the spec and of the hosts.
+# the API's list of hosts, and each instance's result of SQL_FIND_REBUILD_BLOCKERS. Combines the problems that the
+# instances have found with those of the spec and of the hosts.
 # $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
 include "slot-names";
 

@@ -1,4 +1,4 @@
-# Runs SQL directly on each node's primary, to make changes that the Control Plane's database update leaves undone.
+# Runs SQL directly on each node's primary, for changes that the Control Plane fails to make in a database update.
 
 # Runs SQL on every instance of a database. The SQL must return true on a primary, and do nothing on a replica. Fails if
 # some node has no instance that returned true. Does nothing if this host cannot query the database.

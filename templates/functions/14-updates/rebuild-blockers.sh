@@ -1,7 +1,7 @@
 # Checks whether a node of a database could be rebuilt by copying another node. The check runs in the rehearsal (a
 # restore test before any incident), before a node is dropped, and before a new node is copied.
 
-# Prints {obstacles, needs}: the problems that could make the copy of a node fail, and the software versions that a new
+# Prints {blockers, needs}: the problems that could make the copy of a node fail, and the software versions that a new
 # host needs (see SQL_FIND_REBUILD_BLOCKERS). Queries only the existing instances that the update request keeps.
 get_node_copy_blockers() {
   local database_file="$1" request_file="$2" survivors="$3"

@@ -1,7 +1,7 @@
-# Postgres allows only these characters in the name of a slot. Before 0.11, the Control Plane puts the database's
-# name verbatim into the names of the slots that it creates for a new node, on every node except the copy's
-# source.
+# True if a database's name has only characters that Postgres allows in the name of a replication slot. That matters
+# before Control Plane 0.11, which puts the name verbatim into the slots that it creates for a new node. It creates
+# those slots on every existing node except the source node of the copy.
 def is_valid_in_slot_name: test("^[a-z0-9_]+$");
 
-# Spock truncates or alters a database name that does not match this pattern, but the Control Plane does not.
+# True if Spock truncates or alters this database name when it builds a slot's name. The Control Plane never does.
 def is_respelled_by_spock: test("^[a-z0-9_]{1,16}$") | not;

@@ -1,5 +1,5 @@
-# Reads the observed state of a database, and returns the lines with which the plan describes an update. $request is
-# the body of the update, and $query is the query string of its URL.
+# Builds the lines with which a dry run describes a database update. The input is the observed state of the database.
+# $request is the body of the update, and $query is the query string of its URL.
 include "closing-rule";
 include "slot-names";
 
@@ -9,8 +9,8 @@ def describe_update($request; $query):
       | (.nodes[] | "\(.name) on \(.host_ids | join(" and "))" + if has_closing_rule then " (closed)" else "" end),
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];
 
-# Returns the line of the plan that says that misnamed replication slots of $nodes will be renamed or dropped (see
-# fix_misnamed_replication_slots). Returns no line if the database's name causes no such slots.
+# Returns the line with which a dry run announces that the misnamed replication slots of $nodes will be renamed or
+# dropped (see fix_misnamed_replication_slots). Returns no line if the database's name causes no misnamed slots.
 def describe_slot_correction($nodes):
   [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
     | "! Renames or drops the replication slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

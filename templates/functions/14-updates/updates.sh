@@ -6,10 +6,10 @@ update_database() {
   require_completed_task "the update of ${database}"
 }
 
-# Sends the database update in KIND.json to the API, and waits for its task. KIND is removal, addition, withdrawal or
-# opening. An update can outlast the script, so the script saves it in etcd, as `update` in the database's removal
-# record. The next run then waits for the same task instead of sending the request again. The caller deletes `update`
-# when it is no longer needed.
+# Sends the database update in KIND.json to the API, and waits for its task. KIND is `removal` (of lost hosts),
+# `addition` (of new instances), `withdrawal` (of a failed addition) or `opening` (of new nodes to clients).
+# An update can outlast the script, so it is saved as the field `update` of the etcd key plan-recovery/removed/DATABASE.
+# The next run then waits for the same task instead of sending the request again. The caller deletes that field later.
 send_database_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -63,8 +63,8 @@ require_unchanged_spec() {
 }
 
 # Records a database update in etcd before the request is sent, because the response with the task's id may never
-# arrive. The record has the id of the database's latest task so far. Task ids sort by time, so a later run can identify
-# the update as the first one with a higher id.
+# arrive. The id of the database's latest existing task is saved with it. Task ids sort by time, so a later run can find
+# the update's task: it is the first update with a higher id.
 record_pending_update() {
   local database="$1" kind="$2"
   local latest cancelling=false

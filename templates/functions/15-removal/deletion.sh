@@ -24,6 +24,7 @@ is_deletion_confirmed() {
   is_listed "${database}" "${OPTIONS['--delete-database']:-},${OPTIONS['--restore-database']:-}"
 }
 
+# Exits unless --delete-database or --restore-database names each of these databases, which have lost every node.
 require_consent_to_delete() {
   local databases=("$@")
   local database unconfirmed='' restorable='' lost='' choices=''
@@ -140,8 +141,9 @@ drop_lost_resources_from_etcd() {
 # two:
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
-#   attempt        the id of the new repository in the last restore request, by which a rerun recognizes its database
-#   revised        the old spec with the versions and the repositories of that attempt
+#   attempt        the id of the new backup repository in the last restore request. A rerun uses this id to recognize
+#                  the database that the request has created
+#   revised        the old spec, but with the versions and the repositories of that request
 save_database_restore_request() {
   local database="$1"
   local request tasks order

@@ -41,8 +41,8 @@ announce_dropped_nodes() {
   if [[ -n "${names}" ]]; then add_irreversible_effect "dropping ${names}"; fi
 }
 
-# Prints part of the description of what removing the lost hosts does to a database. The jq filter selects
-# `.consequences` or `.dropped` from the output of jq_assess_removal.
+# Prints part of the description of what removing the lost hosts does to a database. The jq filter selects `.effects` or
+# `.dropped` from the output of jq_assess_removal.
 assess_host_removal() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

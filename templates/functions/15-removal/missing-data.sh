@@ -18,8 +18,8 @@ require_all_instances_lost() {
   fi
 }
 
-# Exits unless this host is known to have lost its data of these databases for good. A new machine counts as new only
-# until its recovery has finished, because it has instances of its own by then.
+# Exits unless this host's data of the given databases is known to be lost for good: either --data-lost names them, or
+# this host is a new machine. It counts as new only until the recovery has finished, because it then has data to lose.
 require_data_lost_for_good() {
   local database unconfirmed=''
   if has_marker_file new-machine && ! is_recovery_in_state finished; then return 0; fi

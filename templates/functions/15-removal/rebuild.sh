@@ -1,9 +1,9 @@
 # Replaces a running node with a new copy, when --rebuild names it.
 #
 # Problem: copying rows cannot repair everything that a node may have missed, such as a schema change.
-# Rule: the node is made read-only, dumped to a file, and then dropped like a lost node. It is listed in the removal
-# record, so a later step adds it again as a copy of another node.
-# Reason: a new copy has everything that its source has, and the dump preserves any data that only the old node had.
+# Rule: the node is made read-only, dumped to a file, and then dropped like a lost node. Its spec and its hosts are
+# saved in etcd, so that a later step can add it again as a copy of another node.
+# Reason: the new node has everything that its source node has, and the dump preserves what only the old node had.
 
 # Prints the node that --rebuild names for a database, unless this recovery has dropped it already.
 get_node_to_rebuild() {

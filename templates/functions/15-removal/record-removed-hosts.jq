@@ -1,8 +1,7 @@
 # Records the nodes and services of each host that leaves a database, so that they can be added again later. Reads the
-# database's API request, its description, the comparison of its surviving nodes, and its removal record (the record in
-# etcd of the hosts removed so far). Prints that record with an entry for each of $hosts, and for each host of a node
-# that is being rebuilt ($rebuilt). After a failed update the spec no longer lists those hosts, so a retry keeps the
-# entries from the first attempt.
+# database's API request, its description, the comparison of its surviving nodes, and etcd's list of the hosts removed
+# so far. Prints that list with an entry for each of $hosts, and for each host of a node that is being rebuilt
+# ($rebuilt). After a failed update the spec no longer has those hosts, so a retry keeps the first attempt's entries.
 input as {$spec} | input as {$instances} | input as {$source_node} | input
 | .voters = $voters / "\n" | .size = ($size // .size)
 | ($rebuilt / "," - $hosts / ",") as $staying | ($hosts / "," + $staying) as $leaving
@@ -12,6 +11,6 @@ input as {$spec} | input as {$instances} | input as {$source_node} | input
   ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
   | .hosts[$host] = {$nodes, $services, $source_node, instances: [$instances[]? | select(.host_id == $host).id]}
     + if IN($host; $staying[]) then {is_rebuilt: true} else {} end)
-# Clear is_postponed on every host, so that adding the host is planned again from the start. This removal may drop
-# the node for which the host was waiting to get a replica.
+# Clear is_postponed on every host, so that the re-adding of its instances is planned again from the start. The earlier
+# plan may be obsolete, because this removal may drop a node of which the host was going to get a replica.
 | del(.hosts[].is_postponed)

@@ -6,7 +6,7 @@
 # single update, after the surviving nodes have been compared, and after another check that those hosts are still down.
 # Reason: a refusal is harmless only before anything has been dropped, and a host can boot while the script is running.
 
-# Exits unless the host to be removed is down, both by its ports and as the cluster sees it.
+# Exits unless each host to be removed is down: its ports are closed, and the API does not list it as up.
 # The API would also remove a running host, so the script checks this itself: once in the preflight checks, and again
 # before each removal.
 require_hosts_down() {
@@ -70,7 +70,8 @@ probe_lost_host() {
   echo "${listening:-closed}"
 }
 
-# An interrupted removal is not done until the operator's decision to give the host up has been deleted too.
+# Exits with "already done" if the host has left both the API's list and etcd's members. The operator's saved decision
+# to replace or retire the host must be gone too. Otherwise a removal was interrupted, and the script continues.
 exit_if_host_removed() {
   local host="$1"
   local state members record
@@ -91,8 +92,8 @@ select_lost_hosts() {
     <<<"${HOST_RECORDS}" | sort -V | paste -sd ,
 }
 
-# Exits unless each database can drop its lost instances and has comparable survivors, and that an option names any
-# database that would be deleted.
+# Exits unless each database can drop its lost instances, its surviving nodes can be compared, and the operator has
+# named any database that would be deleted.
 # Finds the databases that have instances or services on the lost hosts, and validates all of their updates before the
 # first one is sent. Sets REMOVALS to the databases with a surviving node, and DELETIONS to those without.
 plan_lost_host_removals() {
@@ -172,8 +173,8 @@ get_removed_hosts() {
 }
 
 # Exits if a node that is to be dropped could not be copied again from a surviving node, because dropping a node is
-# irreversible. The check is skipped if no copy will be needed: --retire says that no machine will replace the hosts,
-# and --rebuild names no node.
+# irreversible. The check is skipped if no copy will be needed, which is the case if all of the hosts are being retired
+# (--retire) and no node is being rebuilt (--rebuild).
 require_nodes_can_be_rebuilt() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -188,6 +189,7 @@ require_nodes_can_be_rebuilt() {
     "Nothing has been removed.${replaced:+ If no machine will replace it, add --retire ${replaced}}"
 }
 
+# Succeeds if the database has replicas, and a node that remains after the removal has no primary on a remaining host.
 is_awaiting_promotion() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -217,9 +219,9 @@ wait_for_primaries() {
   fi
 }
 
-# Exits unless each database that removing the host would update can be updated.
-# Since Control Plane 1.0, removing a host updates every database that can be modified. The removal would therefore hang
-# if any of those databases had a host that is down.
+# Exits unless the database updates that removing the host would trigger can succeed.
+# Since Control Plane 1.0, removing a host updates every database that is available, degraded or failed. The removal
+# would therefore hang if any of those databases had a host that is down.
 require_removable_host() {
   local lost_hosts="$1"
   local updates_databases database directory
@@ -235,7 +237,7 @@ require_removable_host() {
 }
 
 # Lists the nodes and services of each host that is about to leave a database, so that they can be added again later.
-# Writes the list to record.json, the local copy of the database's removal record in etcd.
+# Writes the list to record.json, the local copy of the etcd key plan-recovery/removed/DATABASE.
 save_placement_of_removed_hosts() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -354,9 +356,9 @@ delete_instance_etcd_users() {
   done
 }
 
-# Deletes the saved `update` entry from each database's removal record in etcd, if that update has finished removing
-# hosts. The entry is left behind when a script is interrupted during the update, and would make a later removal look
-# finished too.
+# Deletes what these scripts have saved in etcd about each database's last update, if that update removed hosts and has
+# completed. That entry is left behind when a script is interrupted during the update, and would make a later removal
+# look completed too.
 clear_finished_removal_updates() {
   local database update
   for database in "${DATABASES[@]}"; do
@@ -394,6 +396,7 @@ remove_host_from_cluster() {
   remove_etcd_member "${host}"
 }
 
+# Exits with 75 (try again) after a check has failed in a subshell, unless that failure was an unexpected error.
 exit_with_retry_status() {
   local status="$1"
   is_die_exit_status "${status}" || fail_with "${status}" || abort

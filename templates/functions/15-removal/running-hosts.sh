@@ -2,13 +2,13 @@
 #
 # Problem: the recovery keeps the Control Plane of a lost host stopped, so the API lists that host as down even after it
 # has booted with its disk. Its Postgres may then be running, with commits that no other node has.
-# Rule: if the host's old machine is seen running, its instances are dropped only after the operator has confirmed that
-# fact, at the prompt or with --remove-running.
-# Reason: --replace says that the disk is lost, and the evidence contradicts that. A machine that merely answers at the
-# host's address does not contradict it, because the replacement may already be there.
+# Rule: if the host's old machine is seen running, its instances are dropped only if the operator confirms the removal
+# in spite of that, at the prompt or with --remove-running.
+# Reason: --replace declares that the disk is lost, which a running old machine contradicts. A mere answer from the
+# host's address does not contradict it, because the replacement may already have that address.
 
-# Exits unless the old machine of a host is not running, if that host is to lose database instances.
-# At a terminal, the confirmation prompt shows the same fact instead: see report_lost_hosts_still_up.
+# Exits unless each host that is to lose database instances shows no sign that its old machine is still running.
+# At a terminal the check is skipped, because report_lost_hosts_still_up puts a warning into the confirmation prompt.
 require_old_machines_off() {
   local hosts="$1"
   local signs host sign
@@ -20,8 +20,9 @@ require_old_machines_off() {
     "if it has its disk, run bash recover.sh there, and do not name it for removal. Only to drop its instances anyway, add --remove-running ${host}"
 }
 
-# An inventory with `rejoin: guide` has chosen to remove the servers that return after a loss of quorum, so they are
-# expected to be running.
+# Prints a host and the evidence that its old machine is running, if the host has database instances. Prints nothing if
+# the host is expected to be running. That is so if --remove-running names it, or if it is a server that has returned
+# after a loss of quorum, and the inventory says to remove such servers and join them again (`rejoin: guide`).
 describe_unconfirmed_running_host() {
   local host="$1"
   local instances sign

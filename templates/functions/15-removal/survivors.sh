@@ -132,8 +132,8 @@ repair_surviving_nodes() {
 }
 
 # Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report.
-# Deletes the records of which node has missed which commits. Those would be misleading, because a node that is later
-# copied from a survivor would lack the same commits without having such a record.
+# Also deletes etcd's list of which node has missed which commits. That list would become misleading: a node that is
+# later copied from a survivor would lack the same commits, but would not be on the list.
 accept_node_divergence() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

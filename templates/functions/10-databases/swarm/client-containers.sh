@@ -19,9 +19,9 @@ get_psql_container() (
   echo "${container}"
 )
 
-# Prints the container of the client service, an idle Swarm service in which this script runs psql. The service is
-# started if necessary, and is removed when this script exits. If it has failed to start once, later calls print nothing
-# instead of trying again.
+# Prints the container of an idle Swarm service in which this script can run psql. The service is started if necessary,
+# and is removed when this script exits. If it has failed to start once, later calls print nothing instead of trying
+# again.
 ensure_psql_service() {
   local database="$1" instance="$2"
   local client_file="${SHARED_SCRATCH}/client-service.${database}" service container

@@ -61,8 +61,8 @@ get_connection_string() {
   echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
 
-# Writes a dump in pg_dump's custom format. This needs a container on this host, because the output of a temporary
-# service is read from its log, which cannot carry binary data.
+# Dumps an instance's database to a file, in pg_dump's custom format. pg_dump must run in a container on this host. The
+# output of a container on another host would have to be read from its service's log, which cannot carry binary data.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   local connection container

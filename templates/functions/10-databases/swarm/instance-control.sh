@@ -1,6 +1,6 @@
 # Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
-# There is nothing to check on Swarm: a manager can scale the instances of every host, even of a host that is off.
+# On Swarm, any instance can be stopped from here: a manager can scale its service to 0, even if its host is off.
 require_can_stop_instance() { :; }
 
 # Prints the host from which a script can restart an instance. On Swarm that is the recovery host, which is a manager.

@@ -12,8 +12,8 @@ require_registry_for_spec_images() {
   require_registry "${images}" "${hosts}" "the Control Plane rejects every update of database ${database}"
 }
 
-# Exits unless the registry serves the database's images. A node that is dropped has to be added again later, and the
-# host of the new instance will then pull its image.
+# Exits unless the registry serves the database's images. This is checked before a node is dropped for a rebuild,
+# because the node cannot be added again unless its host can pull the image.
 require_registry_for_node_images() {
   local database="$1" hosts="$2"
   local images

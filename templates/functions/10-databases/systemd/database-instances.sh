@@ -13,7 +13,7 @@ list_deployed_databases() { list_patroni_databases; }
 # There is nothing to remove on systemd: the units of a lost database were lost with its hosts.
 remove_database_services() { :; }
 
-# There is nothing to disconnect on systemd, where no connection outlasts its query.
+# There is nothing to remove on systemd, where psql runs directly on the host and needs no helper service.
 remove_psql_service() { :; }
 
 describe_how_to_stop_instances() {
@@ -46,7 +46,8 @@ dump_instance() {
   run_postgres_client 86400 "${database}" "${instance}" "${database_name}" "${program:-pg_dump}" -wFc >"${file}"
 }
 
-# pg_dump refuses a server that is newer than itself. The one in PATH may be old: Debian's follows the default cluster.
+# Prints the path of the newest pg_dump on this host, because pg_dump refuses to dump a server that is newer than
+# itself. The pg_dump in PATH may be older: on Debian, it has the version of the default Postgres cluster.
 find_newest_pg_dump() {
   local in_path program version
   in_path=$(type -P pg_dump) || in_path=''
@@ -62,8 +63,9 @@ find_newest_pg_dump() {
 run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection directory search_path='' status=0
-  # Several queries of one instance can run at once. A job's own directory may be named DATABASE:NODE, and libpq would
-  # take a key's path with a colon for the name of an OpenSSL engine.
+  # Several queries can run at once, so the certificate files are named after this process. They are not kept in a
+  # background job's own directory, whose name may be DATABASE:NODE. libpq would mistake a key path that contains a
+  # colon for the name of an OpenSSL engine.
   local certificates="${SHARED_SCRATCH:-${SCRATCH}}/query.${BASHPID}"
   access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ <<<"${access}"
@@ -79,8 +81,8 @@ run_postgres_client() {
   return "${status}"
 }
 
-# Writes the superuser's certificates and key from get_instance_credentials to files named PREFIX.NAME. PREFIX must be on a
-# file system in memory, so that the key never reaches a disk.
+# Writes the superuser's certificates and key from get_instance_credentials to files named PREFIX.NAME. PREFIX must be
+# on a file system in memory, so that the key never reaches a disk.
 write_superuser_certificates() {
   local access="$1" prefix="$2"
   local ca certificate key

@@ -1,4 +1,4 @@
-# Postgres comes from packages, so no update needs a registry.
+# On systemd, Postgres is installed from packages, so there is no image registry to check.
 
 require_registry_for_spec_images() { :; }
 

@@ -1,10 +1,10 @@
-# Spock finds the other nodes through pg_service.conf, which the Control Plane corrects only in a database update. After
-# a host has moved, replication must work again before any update can run: the scripts need it to check a promoted node,
-# and to copy missing rows between the survivors before a host is removed. So they correct the file themselves.
+# Corrects pg_service.conf, in which Spock looks up the other nodes, after a host has moved to a new address. The
+# Control Plane corrects that file only in a database update, which comes too late: the scripts need replication to work
+# before then, to check a promoted node and to copy missing rows between the surviving nodes.
 
-# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. This is done through SQL
-# because the script on the primary's host runs too early to know the addresses of hosts that return later. A node that
-# does not answer is corrected by a later call, or by the next database update.
+# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. SQL is used because it works
+# from another host: when a script ran on the primary's own host, the addresses of hosts that return later were still
+# unknown. A node that does not answer is corrected by a later call, or by the next database update.
 update_subscription_addresses() {
   local database="$1"
   local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected

@@ -6,7 +6,7 @@ get_control_plane_utc_offset() { echo '+0000'; }
 
 # Waits for the Control Planes on client hosts to report as healthy. Phase 4 restarts them, and a database cannot be
 # updated until they are back. A host is waited for if its machine answers, even if its Swarm node is not ready, because
-# a worker may not have reconnected to the revived manager yet.
+# a worker may not have reconnected to the manager yet after `docker swarm init --force-new-cluster`.
 wait_for_restarted_clients() {
   local lost_hosts="$1"
   local host replicas now
