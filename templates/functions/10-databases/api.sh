@@ -179,16 +179,16 @@ build_update_request() {
 require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local down host silent users
+  local down host removable users
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
     "${request_file}" "${directory}/database.json" - <<<"${HOST_RECORDS}") || return
   if [[ -n "${down}" ]]; then
-    silent=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done | paste -sd ,) \
-      || return
+    removable=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done \
+      | paste -sd ,) || return
     # With --also, recover.sh would still wait for the host.
     if is_run_by_recover_sh; then fix="${fix/--also/--replace}"; fi
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
-      "wait for ${down} to start, or run recover.sh there${silent:+. Only if it is permanently lost, ${fix} ${silent}}"
+      "wait for ${down} to start, or run recover.sh there${removable:+. Only if it is permanently lost, ${fix} ${removable}}"
   fi
   if is_true 'any(.spec.services[]?; .connect_as == "")' "${request_file}"; then
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}") || return

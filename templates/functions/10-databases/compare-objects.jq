@@ -6,9 +6,10 @@
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node | .metadata as $metadata | .saved_metadata as $saved_metadata
-| $metadata[$node].source as $source | [originals | select($saved_metadata[.].objects)] as $witnesses
+| $metadata[$node].source as $source | [original_nodes | select($saved_metadata[.].objects)] as $survivors
 | ($saved_metadata[$node].objects + $metadata[$source].objects | keys[]) as $name
-| if $saved_metadata[$node].objects and all($witnesses[]; $saved_metadata[.].objects[$name] == $metadata[.].objects[$name])
+| if $saved_metadata[$node].objects
+    and all($survivors[]; $saved_metadata[.].objects[$name] == $metadata[.].objects[$name])
   then {model: "the lost \($node)", expected: $saved_metadata[$node].objects[$name]}
   else {model: $source, expected: $metadata[$source].objects[$name]} end
 | $metadata[$node].objects[$name] as $actual

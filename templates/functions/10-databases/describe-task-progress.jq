@@ -17,16 +17,17 @@ def describe_resource: {
     scale_service: "a Postgres service", network: "the database's network", job: "a backup schedule"
   }[sub(".*[.]"; "")] // .;
 
-# Describes the task's latest log entry, in words that a timestamp will follow. An update logs nothing while it reads
-# the state of every resource at its start, so that step gets its own description.
+# Describes the task's latest log entry, in words that a timestamp will follow. An update logs nothing while it
+# reads the state of every resource at its start, so that step gets its own description.
 def describe_step:
   if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
   elif .message == "refreshing current state" then "inspecting every instance since"
   else "last message at" end;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
-# Report the size and WAL position of a new node only while it is being copied. Afterwards, the node keeps applying the
-# other nodes' changes, so those figures would keep growing and make a hung task look as if it were progressing.
+# Report the size and WAL position of a new node only while it is being copied. Afterwards, the node keeps applying
+# the other nodes' changes, so those figures would keep growing and make a hung task look as if it were
+# progressing.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying

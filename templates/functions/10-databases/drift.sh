@@ -35,7 +35,7 @@ list_local_instances() {
 # Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
 # an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
 warn_of_unknown_instances() {
-  local instances unknown when scope instance note
+  local instances unknown when scope instance warning
   instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
@@ -43,11 +43,11 @@ warn_of_unknown_instances() {
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    note="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
+    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
 data before you add it again, which rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
-    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
-    warn "${note}"
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${warning}" </dev/null
+    warn "${warning}"
   done <<<"${unknown}"
 }
 

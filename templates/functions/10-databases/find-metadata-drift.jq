@@ -11,21 +11,21 @@ include "expectations";
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
 def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-# Returns the replication sets that contain $table on a node. Spock puts a partitioned table into either `default` or
-# `default_insert_only`, depending on how it was created, so both count as `default` for such a table. The choice does
-# not matter, because rows replicate according to the sets of the partitions. The partitioned table must still be in
-# some set, or Spock does not copy its partitions to a new node.
+# Returns the replication sets that contain $table on a node. Spock puts a partitioned table into either `default`
+# or `default_insert_only`, depending on how it was created, so both count as `default` for such a table. The choice
+# does not matter, because rows replicate according to the sets of the partitions. The partitioned table must still
+# be in some set, or Spock does not copy its partitions to a new node.
 def membership($table): . as $node_metadata | .tables[$table] | values
   | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
 # Returns the replication sets that $table should be in on $node, or nothing if it is in those sets already.
 def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | membership($table)) as $now
   | if is_rebuilt($node) then
-      first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+      first((saved_value($node; .tables[$table]) | {sets: ., is_certain: true}),
         # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
-        ($metadata[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+        ($metadata[model_nodes($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
     else
-      [$metadata[originals] | membership($table)] as $all
+      [$metadata[original_nodes] | membership($table)] as $all
       | select($all | any(map(.set) != ($now | map(.set))))
       | {sets: (.saved_metadata[$node].tables[$table] // ($all | max_by(length)))}
       | select((.sets | map(.set)) != ($now | map(.set)))
@@ -52,20 +52,20 @@ def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
     repair: "\($node) is missing rows of \($table), because it had no such table"};
 
 def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
-  | ([{}, .metadata[models($node)].sets, .saved_metadata[$node].sets] | add | to_entries[])
+  | ([{}, .metadata[model_nodes($node)].sets, .saved_metadata[$node].sets] | add | to_entries[])
     as {key: $set, value: $actions}
   | select($now[$set] != $actions)
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
 # True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, the
-# subscriptions to and from that node get only the default sets. Another set is needed if the subscription had it at the
-# last backup. If the backup has no such information, the subscriptions between surviving nodes are the model.
+# subscriptions to and from that node get only the default sets. Another set is needed if the subscription had it at
+# the last backup. If the backup has no such information, the subscriptions between surviving nodes are the model.
 def should_subscribe($node; $provider; $set):
   if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
     any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
   else
-    [.metadata[originals].subscriptions[originals] | values] as $others
+    [.metadata[original_nodes].subscriptions[original_nodes] | values] as $others
     | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
   end;
 
@@ -78,9 +78,10 @@ def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_en
     repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
 # Finds the sequences that have restarted on a rebuilt node, because copying a node does not copy their values. Each
-# node usually takes its values from a separate range. If no backup has recorded a sequence, the lost node's range is
-# unknown, so the suggested statement starts a new range far above all values in use.
-def sequence_drift: rebuilt_nodes as $node | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
+# node usually takes its values from a separate range. If no backup has recorded a sequence, the lost node's
+# range is unknown, so the suggested statement starts a new range far above all values in use.
+def sequence_drift: rebuilt_nodes as $node
+  | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | [expected_sequence($node; $name)][0] as $before
   | [.metadata[].sequences[$name] | select(.is_called).next] as $used
   | {$node, kind: "sequence"}
@@ -100,15 +101,17 @@ def sequence_drift: rebuilt_nodes as $node | (.metadata[$node].sequences | to_en
     end;
 
 def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_populated | not).name) as $name
-  | select(first((.saved_metadata[$node], .metadata[models($node)]).views[]? | select(.name == $name)).is_populated)
+  | select(first((.saved_metadata[$node], .metadata[model_nodes($node)]).views[]?
+    | select(.name == $name)).is_populated)
   | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
     sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
 
-def extension_gaps: rebuilt_nodes as $node
-  | (first(recorded($node; .extensions), .metadata[models($node)].extensions) - .metadata[$node].extensions)[]
+def extension_drift: rebuilt_nodes as $node
+  | (first(saved_value($node; .extensions), .metadata[model_nodes($node)].extensions)
+    - .metadata[$node].extensions)[]
   | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
     sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
 drop_metadata_of_other_database | . as $all
-| [extension_gaps, set_drift, table_drift, missing_tables, subscription_drift, sequence_drift, view_drift]
+| [extension_drift, set_drift, table_drift, missing_tables, subscription_drift, sequence_drift, view_drift]
 | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))

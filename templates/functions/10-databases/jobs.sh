@@ -5,12 +5,12 @@
 # job has its own scratch directory, and its failure does not stop other jobs. The number of jobs is limited only in
 # scripts that accept --parallel.
 start_job() {
-  local subject="$2"
-  local job_directory="${SHARED_SCRATCH}/databases/${subject}"
+  local target="$2"
+  local job_directory="${SHARED_SCRATCH}/databases/${target}"
   mkdir -p -- "${job_directory}"
   echo killed >"${job_directory}/status"
   while is_at_job_limit; do wait -n || true; done
-  JOBS+=("${subject}")
+  JOBS+=("${target}")
   (
     # shellcheck disable=SC2064  # an error of bash drops local variables before it runs the trap
     trap "echo \$? 2>/dev/null >${job_directory@Q}/status" EXIT

@@ -4,7 +4,7 @@
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
 #   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a commit
-#                 needs only some of the standbys (quorum mode), any one of them may lack it, so this is only the primary
+#                 needs only some of the standbys (quorum mode), any one may lack it, so only the primary is listed
 #   instances     its instances. Those with is_registered have a Patroni member key, so their Patroni can take the lead
 . as {$instances, $holds, patroni: $keys}
 | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")

@@ -3,9 +3,10 @@
 # then, it must also supply the values of a column, because only those show how far the lost node advanced it later.
 include "expectations";
 
-drop_metadata_of_other_database | .rebuilt as $node | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
+drop_metadata_of_other_database | .rebuilt as $node
+| (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
 | expected_sequence($node; $name) as $before
 | select((($now.is_called | not) or ($now | is_behind($before))) and ($now.table or ($before.is_called | not)))
-| [.metadata[originals].sequences[$name].next // empty] as $live
+| [.metadata[original_nodes].sequences[$name].next // empty] as $live
 | [(.saved_metadata | del(.[$node]))[].sequences[$name].next // empty] as $recorded
 | $before + ($now | {$name, table, column}) + {others: ($live + $recorded)}

@@ -29,21 +29,21 @@ run_api_task() {
 # Waits for a task for as long as it makes progress, and exits if there has been none for DEADLINE_TASK seconds. The
 # optional watcher is a function that is called at each progress report, and may exit the script.
 wait_for_task() {
-  local subject="$1" path="$2" database="${3:-}" watcher="${4:-true}"
+  local description="$1" path="$2" database="${3:-}" watcher="${4:-true}"
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_cancelling "${database}"; then remedy="add --cancel-task ${database}"; fi
-  if ! follow_task "${subject}" "${path}" "${database}" "${watcher}"; then
-    die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" \
+  if ! follow_task "${description}" "${path}" "${database}" "${watcher}"; then
+    die_timed_out "timed out waiting for ${description}: ${LAST_STATE}" \
       "run this script again to keep waiting. If it times out again, and GET ${path}/log shows that it is stuck, ${remedy}"
   fi
   period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
-  debug "The Control Plane ran ${subject} ${period}"
+  debug "The Control Plane ran ${description} ${period}"
 }
 
 # Polls a task until it finishes. Fails if the task stalls, and describes its state in LAST_STATE. Also fails after a
 # day, because a new node that never catches up with a busy source node would appear to make progress forever.
 follow_task() {
-  local subject="$1" path="$2" database="$3" watcher="$4"
+  local description="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5 limit=$((DEADLINE_TASK * WAIT_FACTOR))
   local -a earlier_samples=()
   started=$(get_uptime) || abort
@@ -63,10 +63,10 @@ follow_task() {
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
         if [[ -n "${database}" ]]; then LAST_STATE+=$(describe_open_transactions "${database}") || abort; fi
         # Rarely: the Control Plane has stopped working on a task
-        if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${subject}"; fi
+        if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${description}"; fi
       fi
       if ((elapsed - progressed >= limit || elapsed >= limit + 86400 * WAIT_FACTOR)); then return 1; fi
-      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      info "Waiting for ${description} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied
       flush_new_node_files "${database}" || abort
       # When: a node is copied from an idle database
@@ -197,11 +197,11 @@ speed_up_base_backup_checkpoint() {
 # Exits unless the task that wait_for_task saw finish has succeeded. The API reports most errors only in the task's
 # result, not in its response to the request.
 require_completed_task() {
-  local subject="$1"
+  local description="$1"
   local failure
   failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -n "${failure}" ]]; then
-    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+    die 1 "${description} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
   fi
 }
 

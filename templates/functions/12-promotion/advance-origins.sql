@@ -11,7 +11,8 @@ JOIN pg_replication_origin AS o ON roname = sub_slot_name
 JOIN pg_replication_origin_status ON local_id = node_id
 WHERE remote_lsn > coalesce(pg_replication_origin_progress(roname, false), '0/0');
 
--- Takes the subscriptions that need no correction off the list: those that are streaming, or are far enough already.
+-- Takes the subscriptions that need no correction off the list: those that are streaming, or are far enough
+-- already.
 CREATE FUNCTION pg_temp.forget_streaming() RETURNS void LANGUAGE sql AS $$
   SELECT pg_stat_clear_snapshot();
   DELETE FROM stale WHERE target <= coalesce(pg_replication_origin_progress(roname, false), '0/0') OR EXISTS (

@@ -2,11 +2,11 @@
 # which becomes the primary. These functions show the operator which commits each choice would keep.
 
 report_diverged_instances() {
-  local verdict="$1"
+  local decision="$1"
   local scope pairs pair first second next_xid sql forks='' control_host line
-  scope=$(jq -r .scope <<<"${verdict}")
+  scope=$(jq -r .scope <<<"${decision}")
   pairs=$(jq -r '.answered[] as $a | .answered[] | select(.id > $a.id)
-    | "\($a.id),\(.id),\([$a.state.next_xid, .state.next_xid] | min)"' <<<"${verdict}")
+    | "\($a.id),\(.id),\([$a.state.next_xid, .state.next_xid] | min)"' <<<"${decision}")
   for pair in ${pairs}; do
     IFS=, read -r first second next_xid <<<"${pair}"
     sql=$(sql_list_commits until="${next_xid}")
@@ -14,6 +14,6 @@ report_diverged_instances() {
   done
   add_to_summary "Diverged: ${scope}"
   control_host=$(get_host_that_can_restart_instance '')
-  jq_describe_choice -nr --arg control_host "${control_host}" <<<"${verdict} ${forks}" \
+  jq_describe_choice -nr --arg control_host "${control_host}" <<<"${decision} ${forks}" \
     | while IFS= read -r line; do info "${line}"; done
 }

@@ -13,8 +13,9 @@ def count(condition): [.[] | select(condition)[0] | values] | unique | length;
 map_values(.commits | values) | select(length == 2) | keys as [$a, $b] | . as $commits
 | $commits[$a].shared_range as $of_a | $commits[$b].shared_range as $of_b
 
-# Take the lowest transaction id on which the two instances disagree as the fork. That id may belong to a transaction
-# that was still open at the fork, and both instances may have commits with higher ids. So those are compared too.
+# Take the lowest transaction id on which the two instances disagree as the fork. That id may belong to a
+# transaction that was still open at the fork, and both instances may have commits with higher ids. So those are
+# compared too.
 | ([$of_a + $of_b | keys_unsorted[] | select(agrees($of_a[.]; $of_b[.]) | not) | tonumber]
   | min // infinite) as $fork
 | any($of_a | keys_unsorted[]; tonumber < $fork) as $is_fork_listed

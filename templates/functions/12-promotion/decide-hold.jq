@@ -60,12 +60,13 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   | {winner: ., outdated: list_outdated($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best
 
-# $is_uncompared is true if a query that compares the commits of two instances has failed. The caller then tries again,
-# rather than asking the operator to choose or setting an instance's data aside.
+# $is_uncompared is true if a query that compares the commits of two instances has failed. The caller then tries
+# again, rather than asking the operator to choose or setting an instance's data aside.
 | any($answered[] as $one | $answered[] | select(.id != $one.id and .state.commits) | . as $other
   | $one | has("contains:\($other.id)"); not) as $is_uncompared
 
-# $complete is an instance that has the commits of all others that have answered, so it can be suggested for --promote.
+# $complete is an instance that has the commits of all others that have answered, so it can be suggested for
+# --promote.
 | ($candidates | map(select(all(.outdated[]; is_comparable | not)))[0].winner.id) as $complete
 
 | $node + {$answered, $returning, $complete, old_cluster: $answers.old_cluster}

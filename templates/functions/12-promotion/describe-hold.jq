@@ -39,8 +39,8 @@ elif .outcome == "unanswered" then
   "WARNING: \(.scope) stays read-only, because --promote names \(.missing | names), which has not answered",
   "  Start it, and run bash recover.sh on its host. Then run this command again, or name another instance"
 elif .outcome == "starting" then
-  (.missing[] as $silent
-    | "WARNING: \(.scope) stays read-only, because \([$silent] | names) has not answered. Check its Patroni log"),
+  (.missing[] as $instance
+    | "WARNING: \(.scope) stays read-only, because \([$instance] | names) has not answered. Check its Patroni log"),
   "  Once it runs, run bash recover.sh on its host",
   (select(.complete) | "  To promote without it: bash recover.sh --promote \(.complete)",
     "  \(.missing | describe_loss)")

@@ -16,11 +16,11 @@ announce_held_node() {
 # If a replica is to be promoted while other instances of its node are absent or have diverged, tells the operator that
 # the new primary will lack any commits that only those instances have.
 announce_promotion_data_loss() {
-  local verdict="$1"
+  local decision="$1"
   local line
   line=$(jq -r 'select(.outcome == "promote") | (.left_out + .outdated | map(.host) | select(. != [])) as $hosts
     | "\(.scope) promotes:\(.winner.host):\($hosts | join(",")) gets a primary on \(.winner.host), "
-      + "without the commits that only \($hosts | join(", ")) has"' <<<"${verdict}")
+      + "without the commits that only \($hosts | join(", ")) has"' <<<"${decision}")
   announce_planned_effects "${line}"
 }
 

@@ -65,9 +65,9 @@ END
 # Clears a held node's list of fenced hosts, so that its promotion waits for the instances on those hosts too. The old
 # cluster has turned out to be running, so they may have newer commits than a replica that had caught up before.
 wait_for_fenced_instances() {
-  local scope="$1" verdict="$2"
+  local scope="$1" decision="$2"
   local record
-  record=$(jq -c 'select(.fenced != []) | {fenced: [], was_paused}' <<<"${verdict}")
+  record=$(jq -c 'select(.fenced != []) | {fenced: [], was_paused}' <<<"${decision}")
   # Change: etcdctl put plan-recovery/holds/<node> ...
   if [[ -n "${record}" ]]; then run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"; fi
 }

@@ -32,29 +32,29 @@ lift_promotion_holds() {
 # others. A node's instances are queried immediately before its promotion, so the decision never rests on old answers.
 promote_held_nodes_when_ready() {
   local scopes="$1"
-  local scope verdict fields outcome may_settle old_cluster waiting deadline next_report
+  local scope decision fields outcome may_settle old_cluster waiting deadline next_report
   deadline=$(get_deadline "${DEADLINE_FRESH}")
   next_report=$(($(get_uptime) + 5))
   while true; do
     waiting=''
     for scope in ${scopes}; do
-      verdict=$(decide_held_node_promotion "${scope}")
-      fields=$(jq -r '"\(.outcome) \(.may_settle)"' <<<"${verdict}")
+      decision=$(decide_held_node_promotion "${scope}")
+      fields=$(jq -r '"\(.outcome) \(.may_settle)"' <<<"${decision}")
       read -r outcome may_settle <<<"${fields}"
       if [[ "${may_settle}" == 'true' ]] && is_before_deadline "${deadline}"; then
         waiting+="${waiting:+ }${scope}"
         continue
       fi
-      report_promotion_decision "${verdict}"
+      report_promotion_decision "${decision}"
       case "${outcome}" in
         lifted) remove_stale_promotion_hold "${scope}" ;;
-        promote) promote_chosen_instance "${scope}" "${verdict}" ;;
+        promote) promote_chosen_instance "${scope}" "${decision}" ;;
         lost) ;;
         two-clusters)
-          old_cluster=$(jq -r .old_cluster <<<"${verdict}")
+          old_cluster=$(jq -r .old_cluster <<<"${decision}")
           record_event split-brain hosts="${old_cluster}"
           # Rarely: the old cluster is running
-          wait_for_fenced_instances "${scope}" "${verdict}"
+          wait_for_fenced_instances "${scope}" "${decision}"
           HELD_NODES+=("${scope}")
           ;;
         *) HELD_NODES+=("${scope}") ;;
@@ -112,7 +112,7 @@ describe_old_cluster() {
 query_held_node_instances() {
   local database="$1" node="$2"
   local listing id host is_registered running='' directory sql states commits others description
-  local -a questions=()
+  local -a queries=()
   listing=$(jq -r '.instances[] | "\(.id) \(.host) \(.is_registered)"' <<<"${node}")
   while read -r id host is_registered; do
     if [[ "${is_registered}" == 'true' ]]; then
@@ -130,9 +130,9 @@ query_held_node_instances() {
     | "\($id) \(.[$id].state.commits | values) \(keys - [$id] | join(" "))"' <<<"${states}")
   while read -r id commits others; do
     sql=$(sql_has_commits commits="${commits}")
-    questions+=("${others}" "contains:${id}" "${sql}")
+    queries+=("${others}" "contains:${id}" "${sql}")
   done <<<"${listing}"
-  ask_instances 30 "${database}" postgres "${questions[@]}"
+  ask_instances 30 "${database}" postgres "${queries[@]}"
   if [[ -z "${listing}" ]] && description=$(get_database "${database}"); then
     can_query_database - <<<"${description}" || echo '{"is_out_of_reach": true}'
   fi
@@ -141,16 +141,16 @@ query_held_node_instances() {
 # Promotes the chosen instance. Patroni would then rewind the node's other instances to follow it, so any instance that
 # may have additional commits is quarantined first.
 promote_chosen_instance() {
-  local scope="$1" verdict="$2"
+  local scope="$1" decision="$2"
   local fields winner winner_host without record is_replaying may_lag instances instance host elsewhere=''
   fields=$(jq -r '(.left_out + .outdated | map(.id)) as $without | .winner
     | [.id, .host, .state.is_replaying, $without != [], (.state | {timeline, position, history}), $without[]]
-    | map(tostring) | join(" ")' <<<"${verdict}")
+    | map(tostring) | join(" ")' <<<"${decision}")
   read -r winner winner_host is_replaying may_lag record without <<<"${fields}"
   # shellcheck disable=SC2034  # read by query_with_reconnect
   local RECONNECT_TO="${winner}" RECONNECT_UNTIL
   RECONNECT_UNTIL=$(get_deadline "${DEADLINE_FRESH}")
-  instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
+  instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${decision}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
     host=$(get_host_that_can_restart_instance "${host}")
@@ -178,7 +178,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
     # Rarely: --promote names an instance with WAL left to apply
     warn_and_record_missing_rows "${scope%%:*}" "${winner}-unchecked" "${winner} was promoted before its last commits could be compared"
   fi
-  instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
+  instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${decision}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   record_event promoting node="${scope}" instance="${winner}" host="${winner_host}" without="${without}"
   set_patroni_leader_key "${scope}" "${winner}"
@@ -187,18 +187,18 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
 
 # Tells the operator which instance of a held node is promoted, or why the node stays held and what to do next.
 report_promotion_decision() {
-  local verdict="$1"
+  local decision="$1"
   local absent replaceable line
   # Rarely: each of a node's instances has commits of its own
-  if is_true '.outcome == "diverged"' <<<"${verdict}"; then
-    report_diverged_instances "${verdict}"
+  if is_true '.outcome == "diverged"' <<<"${decision}"; then
+    report_diverged_instances "${decision}"
     return
   fi
-  if can_prompt_operator; then announce_promotion_data_loss "${verdict}"; fi
-  absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${verdict}")
+  if can_prompt_operator; then announce_promotion_data_loss "${decision}"; fi
+  absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${decision}")
   replaceable=$(query_each_in_parallel "${absent}" print_host_if_removable)
   jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" --arg replaceable "${replaceable}" \
-    <<<"${verdict}" | while IFS= read -r line; do info "${line}"; done
+    <<<"${decision}" | while IFS= read -r line; do info "${line}"; done
 }
 
 print_host_if_removable() { print_host_removal_advice "$1" "$1"; }

@@ -121,8 +121,8 @@ move_diverged_pgdata_aside() {
 
 # Warns that rows may be missing, and saves the warning in etcd, so that verification on the recovery host reports it.
 warn_and_record_missing_rows() {
-  local database="$1" subject="$2" note="$3"
+  local database="$1" key_name="$2" warning="$3"
   # Change: etcdctl put plan-recovery/repairs/<instance> ...
-  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
-  warn "${note}"
+  run etcdctl_timed put "plan-recovery/repairs/${database}/${key_name}" "${warning}"
+  warn "${warning}"
 }

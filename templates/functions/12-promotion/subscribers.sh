@@ -24,16 +24,16 @@ finish_promotions() {
 # Lets the other nodes of a database replicate from its promoted nodes again, and records any commits they have missed.
 resume_subscribers() {
   local database="$1" records="$2"
-  local plan name primaries silent pair scope peer own theirs slots progress
+  local plan name primaries unanswered pair scope peer own theirs slots progress
   local -a pairs resumed=()
   info "Looking for the nodes of ${database} that have to subscribe to a new primary"
   if ! plan=$(list_resumable_subscribers "${database}" "${records}"); then
     warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet. A later step tries again"
     return 0
   fi
-  { read -r name && read -r _ && read -r primaries && read -r silent && mapfile -t pairs; } <<<"${plan}"
-  if [[ "${silent}" != '-' ]]; then
-    info "Not answering yet: ${silent} of database ${database}. A later step resumes the replication with the new primary"
+  { read -r name && read -r _ && read -r primaries && read -r unanswered && mapfile -t pairs; } <<<"${plan}"
+  if [[ "${unanswered}" != '-' ]]; then
+    info "Not answering yet: ${unanswered} of database ${database}. A later step resumes the replication with the new primary"
   fi
   if [[ -z "${primaries}" ]]; then return 0; fi
   advance_subscription_origins "${database}" "${name}" "${primaries}"
@@ -68,7 +68,8 @@ list_resumable_subscribers() {
   IFS=';' read -r instances name <<<"${fields}"
   deadline=$(get_deadline "${DEADLINE_FRESH}") || return
   while true; do
-    metadata=$(ask_instances 30 "${database}" "${name}" "${instances}" node_metadata "${SQL_REPLICATION_METADATA}") || return
+    metadata=$(ask_instances 30 "${database}" "${name}" "${instances}" node_metadata "${SQL_REPLICATION_METADATA}") \
+      || return
     plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${metadata}") || return
     if [[ -z "${plan%%$'\n'*}" ]] || ! is_before_deadline "${deadline}"; then break; fi
     info "Waiting for the primary of ${plan%%$'\n'*} in database ${database}"

@@ -1,5 +1,5 @@
-# Builds the lines with which a dry run describes a database update. The input is the observed state of the database.
-# $request is the body of the update, and $query is the query string of its URL.
+# Builds the lines with which a dry run describes a database update. The input is the observed state of the
+# database. $request is the body of the update, and $query is the query string of its URL.
 include "closing-rule";
 include "slot-names";
 

@@ -84,17 +84,17 @@ record_pending_update() {
 get_last_database_update() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  local note updates task is_superseded cancelling=false
-  note=$(jq -c '.update // empty' "${directory}/record.json") || return
-  if [[ -z "${note}" ]]; then return 0; fi
+  local saved updates task is_superseded cancelling=false
+  saved=$(jq -c '.update // empty' "${directory}/record.json") || return
+  if [[ -z "${saved}" ]]; then return 0; fi
   updates=$(get_database_tasks "${database}" \
-    | jq -c --argjson note "${note}" 'map(select(.type == "update" and .task_id > $note.after))') || return
-  task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}") || return
+    | jq -c --argjson saved "${saved}" 'map(select(.type == "update" and .task_id > $saved.after))') || return
+  task=$(jq -r --argjson saved "${saved}" '$saved.task // .[0].task_id // empty' <<<"${updates}") || return
   if [[ -z "${task}" ]]; then return 0; fi
   if is_cancelling "${database}"; then cancelling=true; fi
   is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}") || return
   api_get "/v1/databases/${database}/tasks/${task}" \
-    | jq_judge_update -nc --argjson note "${note}" --arg task "${task}" \
+    | jq_judge_update -nc --argjson saved "${saved}" --arg task "${task}" \
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 

@@ -146,10 +146,10 @@ drop_lost_resources_from_etcd() {
 #   revised        the old spec, but with the versions and the repositories of that request
 save_database_restore_request() {
   local database="$1"
-  local request tasks order
+  local request tasks restore
   request=$(get_request_with_ports "${database}") || die_database_unreadable "${database}"
   tasks=$(get_database_tasks "${database}") || die_database_unreadable "${database}"
-  order=$(jq_order_restoration -nc --arg database "${database}" <<<"${request} ${tasks}")
+  restore=$(jq_choose_node_to_restore -nc --arg database "${database}" <<<"${request} ${tasks}")
   # Change: etcdctl put plan-recovery/restore/${database}
-  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${restore}"
 }

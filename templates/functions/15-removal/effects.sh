@@ -2,10 +2,10 @@
 # script, but the first script to run takes all lost hosts out of the databases, so its prompt names every lost host.
 
 announce_lost_hosts() {
-  local subject="$1" lost_hosts="$2"
+  local target="$1" lost_hosts="$2"
   local host hosts=''
   for host in ${lost_hosts//,/ }; do
-    if [[ "${host}" != "${subject}" ]] && ! is_registered "${host}"; then continue; fi
+    if [[ "${host}" != "${target}" ]] && ! is_registered "${host}"; then continue; fi
     if is_listed "${host}" "${OPTIONS[--retire]:-}"; then
       announce_planned_effect "${host}" retired 'is removed for good, and no machine will replace it'
     else

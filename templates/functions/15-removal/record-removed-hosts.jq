@@ -11,6 +11,6 @@ input as {$spec} | input as {$instances} | input as {$source_node} | input
   ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
   | .hosts[$host] = {$nodes, $services, $source_node, instances: [$instances[]? | select(.host_id == $host).id]}
     + if IN($host; $staying[]) then {is_rebuilt: true} else {} end)
-# Clear is_postponed on every host, so that the re-adding of its instances is planned again from the start. The earlier
-# plan may be obsolete, because this removal may drop a node of which the host was going to get a replica.
+# Clear is_postponed on every host, so that the re-adding of its instances is planned again from the start. The
+# earlier plan may be obsolete, because this removal may drop a node of which the host was going to get a replica.
 | del(.hosts[].is_postponed)

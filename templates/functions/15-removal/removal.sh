@@ -38,10 +38,10 @@ print_host_if_ports_closed() {
 # Hosts that have already been removed are skipped: this run takes nothing from them, and their replacements may already
 # be starting.
 require_other_hosts_down() {
-  local subject="$1" lost_hosts="$2"
+  local target="$1" lost_hosts="$2"
   local host others=''
   for host in ${lost_hosts//,/ }; do
-    if [[ "${host}" != "${subject}" ]] && is_registered "${host}"; then others+="${others:+,}${host}"; fi
+    if [[ "${host}" != "${target}" ]] && is_registered "${host}"; then others+="${others:+,}${host}"; fi
   done
   require_hosts_down "${others}"
 }

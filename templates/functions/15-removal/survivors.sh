@@ -32,10 +32,10 @@ get_survivor_progress() {
 # with --accept-divergence, or if another surviving node has already timed out.
 poll_replication_progress() {
   local database="$1" instance="$2"
-  local subject="${instance} to answer"
+  local awaited="${instance} to answer"
   if is_divergence_accepted "${database}" || [[ -e "${SCRATCH}/survivor-timed-out" ]]; then
-    poll_until 0 "${subject}" yes probe_replication_progress "$@"
-  elif ! poll_until "${DEADLINE_FRESH}" "${subject}" yes probe_replication_progress "$@"; then
+    poll_until 0 "${awaited}" yes probe_replication_progress "$@"
+  elif ! poll_until "${DEADLINE_FRESH}" "${awaited}" yes probe_replication_progress "$@"; then
     : >"${SCRATCH}/survivor-timed-out"
     return 1
   fi
