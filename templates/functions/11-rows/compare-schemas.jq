@@ -1,5 +1,6 @@
-# Reads `schemas`, with one {node, schema, local} for each node, and prints a sentence for each difference. Skips the
-# tables that some node does not replicate: that is a difference in replication sets, which find-metadata-drift.jq checks.
+# Prints a sentence for each difference between the schemas of a database's nodes. Reads `schemas`, with one {node,
+# schema, local} for each node. Skips the `local` tables, which some node does not replicate: find-metadata-drift.jq
+# reports those as a difference in replication sets.
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 

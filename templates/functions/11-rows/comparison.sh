@@ -2,12 +2,14 @@
 # So no table data passes through this script, and the session's transaction does not block VACUUM in the application's
 # database. The work is split into calls of a few seconds, each of which resumes where the last one stopped.
 #
-# The input of a comparison is its request, in request.json:
-#   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the first has the session
-#   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
+# The input of a comparison is the file request.json:
+#   nodes                 [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the session runs on the first
+#   losses                the ranges of commits that the nodes have missed
+#   tables, is_total      further tables to compare, and whether to compare all tables
 #   checked, accepted, earlier_gaps   from the saved result of the previous comparison: see build-verdict.jq
-#   approved, source, is_accepting   the operator's decisions, which last for this `run` of the script
-#   used, closing_rule           the approval IDs that are used up, and the line of pg_hba.conf that closes a new copy
+#   approved, source, is_accepting    --approve, --source-of-truth and --accept-divergence, for this `run` only
+#   used                  the --approve IDs that have already been applied
+#   closing_rule          the line of pg_hba.conf that closes a new copy of a node to clients
 
 # Sets NODE_SESSION_SETUP_SQL to the SQL that a row comparison first runs on each node, to define its temporary tables
 # and functions.
@@ -22,8 +24,8 @@ build_node_session_setup_sql() {
   NODE_SESSION_SETUP_SQL+="${SQL_DESCRIBE_KEYS}${SQL_LIST_WAL}${SQL_READ_WAL}"
 }
 
-# Runs SQL in a session that is connected to all nodes, and writes its result to a file. Only the first line of an error
-# is shown, because its details may quote a row.
+# Runs SQL in the row comparison's session, which connects to all of the database's nodes, and writes the result to a
+# file. Only the first line of an error is shown, because the error's details may quote an application's row.
 run_row_comparison_sql() {
   local database="$1" prelude="$2" sql="$3" response_file="$4" seconds="$5"
   local request_file="${SCRATCH}/comparison.${database}.request.json"
@@ -93,7 +95,7 @@ plan_row_repair() {
   return 1
 }
 
-# Drops the comparison's saved progress, so that the next comparison starts from the beginning.
+# Drops the schema in which a row comparison saves its progress, so that the next comparison starts from the beginning.
 drop_comparison_schema() {
   local database="$1"
   local request_file="${SCRATCH}/comparison.${database}.request.json"
@@ -123,8 +125,8 @@ show_row_lookup_queries() {
   jq_format_lookups -r "${plan_file}" | while IFS= read -r line; do print_line "  ${line}"; done
 }
 
-# Writes the planned row changes to the nodes, and logs them there under the given repair ID. If `nodes_to_undo` is
-# given, undoes that repair on those nodes instead. Saves the result in outcome.json: see jq_describe_outcome.
+# Writes the planned row changes to the nodes. Each node logs its changes under the given repair ID, for --undo. If
+# `nodes_to_undo` is given, undoes that repair on those nodes instead. Saves the result in outcome.json.
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql

@@ -3,8 +3,8 @@
 -- objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
 -- is the form that is saved with a backup for later comparison.
 --
--- Equal schemas can look different. Copying a node prints its expressions and parses them again, which moves casts and
--- parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
+-- Equal schemas can look different. Copying a node dumps its SQL expressions and parses them again, which moves casts
+-- and parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
 -- identified by their definitions, without casts and parentheses.
 SET TimeZone = UTC;
 WITH schemas AS (

@@ -1,13 +1,13 @@
--- Reports what has gone wrong with this node's replication since its rows were last compared. Reads no application
--- table.
+-- Looks for signs that this node has skipped or repeated commits since its rows were last compared. Reads no
+-- application table.
 --   has_discards   Spock has discarded transactions
 --   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
 --   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
 --                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
 --   timelines      the timelines that have begun during the incident or in the day before it, each with the checksum
---                  of its history file. A node with replicas commits nothing without quorum, so that day is counted
---                  back from its last own commit before the recovery. A sample of the commits is exact enough
---   is_copy        its data began as a copy of another instance or of a backup
+--                  of its history file. That day is counted back from the node's last own commit before the recovery
+--                  (found by sampling), because a node with replicas stops committing when quorum is lost
+--   is_copy        this instance's data began as a copy of another instance or of a backup
 --
 -- A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
 -- repeated commit time, typically after later times. That is only a suspicion, for these reasons:

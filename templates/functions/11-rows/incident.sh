@@ -14,8 +14,8 @@ get_incident_age() {
   echo "$((now > began ? now - began : 0))"
 }
 
-# Prints when the incident began: the start of the recovery in RUN_DIR, or of the earliest recovery attempt in the 24
-# hours before it.
+# Prints when the incident began, in epoch seconds. That is taken to be the start of the current recovery, or of the
+# earliest recovery attempt in the 24 hours before it.
 get_incident_start() {
   local current first file began
   if has_marker_file id; then
@@ -24,7 +24,7 @@ get_incident_start() {
     current=$(date +%s) || return
   fi
   first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # this pattern avoids snapshots/, whose file system may hang
+  for file in plan-recovery/*-[0-9]*/id; do # skips snapshots/, which may be on a hung mount
     if [[ ! -e "${file}" ]]; then continue; fi
     began=$(get_modification_time "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi

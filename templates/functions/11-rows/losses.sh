@@ -1,10 +1,10 @@
-# A loss records which commits a node has missed from another node, the origin. Its times are commit times on the
-# origin's clock, in seconds. There are two forms:
+# A `loss` is a JSON object that says which commits a node has missed from another node, the origin. Its times are
+# commit times on the origin's clock, in seconds. It has one of two forms:
 #   {node, origin, after, before}    the origin's commits between these two times
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# Records in etcd that a node has missed a range of another node's commits. The replication positions that reveal this
-# will soon be overwritten, and the rows cannot be compared until all nodes are up.
+# Records in etcd that a node has missed a range of another node's commits. This has to be saved now, because the
+# replication positions that reveal it will soon be overwritten, and the rows cannot be compared until all nodes are up.
 record_missed_commits() {
   local database="$1" loss="$2"
   local name
@@ -28,8 +28,8 @@ delete_missed_commit_records() {
   run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
 }
 
-# Saves a warning that rows may be missing (a "repair note"), for cases that comparing the nodes cannot reveal.
-# Verification repeats the warning until the operator deletes its file. The timestamp makes the warning count as new,
+# Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
+# tables, and verification repeats it until the operator deletes its file. The timestamp makes the warning count as new,
 # even if the rows were already compared after an identical earlier one.
 save_missing_rows_warning() {
   local database="$1" note="$2"
@@ -39,9 +39,9 @@ save_missing_rows_warning() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
 }
 
-# Records that the promotion which began a timeline has been checked for skipped commits. `timeline` is the node's
-# scope, a slash, and the checksum of the timeline's history file. Verification compares all tables after any other
-# failover: see failovers.jq.
+# Records in etcd that a promotion has been checked for skipped commits. After any promotion without this record,
+# verification compares all tables. `timeline` identifies the promotion by the Postgres timeline that it began, as
+# DATABASE:NODE/CHECKSUM, with the checksum of the timeline's history file.
 record_checked_timeline() {
   local timeline="$1"
   # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>

@@ -5,6 +5,7 @@ include "natural-order";
 def describe_loss:
   if .node == .origin then "\(.node) may have lost commits of its old primary"
   else "\(.node) may have missed commits of \(.origin)" end;
+# `notes` has the saved warnings that rows may be missing, and `verdict` is the result of the last comparison.
 def reasons:
   (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique_names[]),
   (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),

@@ -11,7 +11,7 @@ require_valid_repair_options() {
   done
 }
 
-# Looks a database up in an option whose value has the form DB=NODE,... and prints the node that is given for it.
+# Prints the nodes, separated by commas, that an option of the form DB=NODE,DB=NODE names for a database.
 get_node_from_option() {
   local flag="$1" database="$2"
   if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -19,8 +19,8 @@ get_node_from_option() {
     <<<"${OPTIONS["${flag}"]}"
 }
 
-# Prints the node that --source-of-truth names for a database, or nothing. Exits if that is not one of the remaining
-# nodes, because the comparison would treat an unknown name as a node without any rows.
+# Prints the node that --source-of-truth names for a database, or nothing. Exits if that node is not among the surviving
+# `nodes`, because the comparison would treat an unknown name as a node without any rows.
 get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices

@@ -1,5 +1,5 @@
-# The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
-# that result without reading any rows.
+# The repair script saves the result of comparing a database's rows in etcd, under plan-recovery/verdicts/. Verification
+# can then report that result without reading any rows.
 
 # Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
 get_comparison_result() {
@@ -14,8 +14,9 @@ save_comparison_result() {
 }
 
 # Collects the evidence that decides whether a database's rows must be compared. Takes the primaries as {NODE:
-# INSTANCE}, and prints {verdict, losses, notes, nodes}, or fails. Each entry of `nodes` has its `node`, its `instance`,
-# and the result of sql_find_irregularities.
+# INSTANCE}. Fails, or prints an object with the last comparison's result (`verdict`), the recorded missed commits
+# (`losses`), the saved warnings about missing rows (`notes`), and each node's result of sql_find_irregularities
+# (`nodes`).
 gather_row_divergence_evidence() {
   local database="$1" database_name="$2" primaries="$3"
   local verdict losses age listing instance checked sql answers notes=''

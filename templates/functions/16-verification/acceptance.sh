@@ -1,13 +1,16 @@
-# A database that needs a repair or is at risk keeps recover.sh from exiting with 0, until the operator corrects or
-# accepts what was found. An acceptance covers only the findings that were shown with its ID. It ends with the finding
-# or with the recovery, so the same finding counts again if it comes back.
+# recover.sh does not exit with 0 while verification finds that a database needs a repair or is at risk. The operator
+# can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
+# An acceptance expires when the finding disappears or the recovery ends, so a finding that comes back is reported
+# again.
 
-# Marks the accepted findings in REPORTS, and gives each database with other findings the ID that would accept them.
-# `mode` is `apply` if the reports' repair notes have been saved, and otherwise `preview`.
+# Flags the findings in REPORTS that the operator has accepted. If a database has other findings that can be accepted,
+# adds the --accept ID for them. `mode` is `preview` if the reports' new warnings about missing rows have not been saved
+# yet, and otherwise `apply`.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
-  # On another host, the operator could not use the ID, because recover.sh cannot query that host's databases.
+  # Offer no ID on any other host. --accept is given to recover.sh on the recovery host, which cannot query the
+  # databases that have to be verified elsewhere.
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
   databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
   for database in ${databases}; do
@@ -30,7 +33,8 @@ identify_findings() {
   jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
 }
 
-# Prints the ID that accepts the findings of a report which have not been accepted yet, or nothing if there are none.
+# Prints the --accept ID for those findings of a database's verification report that the operator has not accepted yet,
+# or nothing if there are none.
 get_acceptance_id() {
   local database="$1" report="$2"
   local unaccepted

@@ -1,7 +1,7 @@
 # Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
 # no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
-# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. Its
-# `failovers` are those that call for a comparison of all tables.
+# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. `failovers` lists
+# the Patroni failovers that may have skipped commits, and so require a comparison of all tables.
 include "failovers";
 include "rules";
 
@@ -35,10 +35,10 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
   ($replicas[] | snapshot_rules($db)),
   (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-# Collect the new repair notes, which are saved warnings that rows may be missing. A note is not added twice, with
-# one exception: a health fault adds its note again if the rows have been compared since. Rows are not compared
-# while such a fault lasts, so the fault must have recurred. Notes that other hosts have left in etcd are always
-# added.
+# Collect the warnings that rows may be missing (`notes`) which still have to be saved. A warning that is already
+# saved is skipped, unless it comes from a health fault and the rows have been compared since it was saved. Rows are
+# never compared during such a fault, so the fault must have happened again. Warnings that other hosts have left in
+# etcd are always saved.
 | [.notes[]?] as $listed
 | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
 | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);

@@ -1,13 +1,14 @@
 # Makes sure that every running Patroni knows the etcd members that have joined since the restore.
 #
-# Problem: Patroni asks the restored etcd for its members while the recovery host is the only one, and keeps that list
-# for ten TTLs. Neither a reload nor a new patroni.yaml changes it. If the recovery host fails in that time, primaries
+# Patroni asks the restored etcd for its members while the recovery host is the only member, and caches that list for
+# ten TTLs. Neither a reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries
 # step down although etcd has quorum.
-# Remedy: Patroni asks again as soon as the member that it is connected to refuses a connection. So the scripts restart
-# the recovery host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but
-# its member key shows that it has reconnected after the restart: see leases.sh.
+# Patroni does refresh the list as soon as its etcd member refuses a connection. So the scripts restart the recovery
+# host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but its member key
+# shows that it has reconnected after the restart: see leases.sh.
 
-# Saves the voting members. The file's time says since when there have been no others.
+# Saves etcd's voting members to a file if they have changed, so that the file's age shows how long Patroni has had to
+# learn of them.
 record_voting_members() {
   local voters
   voters=$(list_voting_members | sort) || die_etcd_unreadable
@@ -37,27 +38,28 @@ get_seconds_until_members_are_known() {
   echo "$((age < lifetime ? lifetime - age : 0))"
 }
 
-# Fails if no list of members can be too short, however old it is. Without a restore, every list has a majority of the
-# members, and fewer than three members survive no failure anyway.
-# A Patroni that the recovery host's restart has not disturbed is connected to another member, and so knows two. That is
-# enough for the one failure that up to four members survive. In a larger cluster, every member must have restarted.
+# Succeeds if a running Patroni may have cached too few etcd members to survive the next failure. That can happen only
+# after a restore, and matters only with three or more members.
+# Three or four members survive one failure, so Patroni needs to know two. It does once the recovery host has restarted:
+# it has then either refreshed its list, or was connected to a second member. With five or more members, every member
+# must have restarted.
 may_patroni_lack_members() {
   local voters="$1"
   local host
   local -a members
   mapfile -t members <<<"${voters}"
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_marker_file started || ((${#members[@]} < 3)); then return 1; fi
-  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # an earlier release has verified it
+  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # finished by an earlier release
   if ! are_voters_recorded "${voters}"; then return 0; fi
   if ((${#members[@]} < 5)); then members=("${HOST}"); fi
   for host in "${members[@]%% *}"; do
-    if [[ "${RUN_DIR}/voters" -nt "${RUN_DIR}/restarted.${host}" ]]; then return 0; fi # also if it has never restarted
+    if [[ "${RUN_DIR}/voters" -nt "${RUN_DIR}/restarted.${host}" ]]; then return 0; fi # or it has never restarted
   done
   return 1
 }
 
-# Succeeds if restarting this host's Control Plane is the way to make Patroni ask for the members. A restart and the
-# check of the leases take about a minute, so a shorter wait is better.
+# Succeeds if this host's Control Plane should be restarted to make Patroni refresh its cached list of etcd members. A
+# restart and the checks after it take about a minute, so if the list expires sooner, it is faster to wait.
 should_restart_for_patroni() {
   local voters remaining
   if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi

@@ -1,9 +1,9 @@
-# Lists the recent promotions of a database's nodes that nobody has checked for skipped commits. When Patroni
-# fails over by itself, a subscriber can skip the first commits of the new primary, and the positions soon
-# show no trace of that. Each promotion begins a timeline, and Patroni records who led it. An instance that
-# has led the previous timeline too has only restarted, and has kept its own slots. Patroni does not record
-# who led the first timeline, but that is the only instance whose data is not a copy. A promotion by an
-# unknown instance counts as a failover.
+# Lists the recent failovers of a database's nodes that have not been checked for skipped commits. When Patroni
+# fails over by itself, a subscriber can skip the new primary's first commits, and the replication positions soon
+# show no trace of that.
+# Each promotion begins a timeline, and Patroni records its leader. If the leader is the same as on the previous
+# timeline, it has only restarted, and nothing was skipped. If the leader is unknown, a failover is assumed. Patroni
+# does not record the first timeline's leader, but that is the only instance whose data is not a copy.
 def list_unchecked_failovers($primaries):
   [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
     | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders

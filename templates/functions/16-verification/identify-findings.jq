@@ -1,6 +1,7 @@
-# Selects the report of $database, and gives an `identity` to each finding that the operator can accept. Two findings
-# can have the same text, so the identity also has what tells them apart: the times of the repair $notes, or the IDs of
-# the choices for the rows that differ. A preview has not saved its new notes, so they are not among the $notes yet.
+# Selects the verification report of $database, and gives an `identity` to each finding that the operator can accept. A
+# later finding with the same text must not count as accepted. So the identity also includes the saved warnings about
+# missing rows ($notes), with their timestamps, or the --approve IDs for the rows that differ. A preview has not saved
+# its new warnings, so those are taken from the report's actions.
 select(.id == $database) | .verdict.choices as $choices
 | [select($mode == "preview").actions[] | select(startswith("note "))] as $unsaved
 | (.findings[] | select(.status | IN("repair", "at risk"))) |= (.identity =

@@ -2,9 +2,9 @@
 # after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
 # disappears from etcd when its lease expires.
 
-# Prints how many seconds to wait until a Patroni member key in etcd proves that its Patroni is connected. A Patroni can
-# lose its connection when etcd restarts, but a new etcd leader renews every lease, so even the key of a disconnected
-# Patroni survives for one TTL after the last restart.
+# Prints how many seconds to wait before a member key in etcd proves that its Patroni is connected. When etcd restarts,
+# the new leader renews every lease. So the key of a Patroni that has failed to reconnect stays in etcd for one TTL
+# after the last restart.
 get_seconds_until_leases_expire() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2

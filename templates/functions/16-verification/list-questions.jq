@@ -1,4 +1,4 @@
-# Prints INSTANCE SUBJECT ARGUMENT for each query in one $round of the verification. SUBJECT says which query to run.
+# Verification queries a database's instances in three rounds. Prints INSTANCE QUERY ARGUMENT for each query of $round:
 #   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
 #              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
 #   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove

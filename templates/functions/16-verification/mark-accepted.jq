@@ -1,8 +1,8 @@
-# Reads a report from jq_identify_findings, and marks its accepted findings. If $id is among the $given IDs, it
-# accepts the other findings and becomes the report's `used_acceptance_id`. Otherwise it is offered as `acceptance_id`.
-# Asks for the action `accept` if the list of accepted findings has changed.
-# A finding that is gone loses its acceptance. But a database with a fault has not been examined completely, so its
-# findings may only be hidden.
+# Reads a database's verification report, and sets `is_accepted` on the findings that the operator has accepted.
+# $id is the --accept ID for the remaining findings. If it is among the $given IDs, those findings are accepted too.
+# Otherwise it is offered as `acceptance_id`. If the accepted findings have changed, adds the action that saves them.
+# A finding that has disappeared loses its acceptance, unless the database is broken or could not be verified. In that
+# case some checks were skipped, so the finding may still apply.
 [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
 | ($id != "" and IN($id; ($given / ",")[])) as $is_given
 | (.blocker != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete

@@ -16,7 +16,7 @@ gather_database_facts() {
   fi
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
   { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
-  # --skip-verification never applies to the check that lets a new node open to clients.
+  # --skip-verification applies only to the final verification, not to the check before a new node is opened to clients.
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then
     echo "${facts}" '{"blocker": "skipped"}'
     return

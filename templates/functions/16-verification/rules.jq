@@ -5,7 +5,7 @@
 #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
 #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
 #              every fault in the health of instances and replication, unless the fault is final
-#   note       rows may be missing even after the remedy, so this text is saved as a repair note for the operator
+#   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
 #   action     what the script does about the finding with --apply
 include "etcd-servers";
 include "failovers";
@@ -114,7 +114,7 @@ def subscription_rules($db; $provider):
     rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
       "\($it) is missing"; "update the database"),
     rule("replication-unknown"; "unknown"; can_test_replication($provider) | not; "could not test \($it)"; empty),
-    rule("slot-new_name"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
+    rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
       "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
     rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
       "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
@@ -153,9 +153,9 @@ def unreachable_provider_rules($db; $primaries): .node as $to
   | rule("provider-unreachable"; "broken"; .value.is_down;
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-# Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node:
-# see jq_find_metadata_drift. The script waits and checks again, because a replicated DDL statement may still be on its way.
-# If rebuilding the node has caused the problem, waiting can help only for a missing table.
+# Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node.
+# The script waits and checks again, because a replicated DDL statement may still be on its way. If the difference
+# comes from rebuilding the node, it waits only for a missing table, because nothing else would arrive by itself.
 def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
@@ -174,7 +174,8 @@ def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.
 def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
   "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh");
 
-# The scripts do not end a pause, because whoever began it may still be working on the instances.
+# Reports what would keep Patroni from failing over. The scripts never resume a paused Patroni, because whoever
+# paused it may still be working on the instances.
 def failover_rules: . as $db
   | (.nodes[] | rule("failover-paused"; "at risk"; .is_paused;
       "Patroni is paused on \(.name), so it would neither fail over nor restart Postgres";
@@ -203,9 +204,9 @@ def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 
-# Reports work that these scripts have begun and not finished. A node also rejects clients if somebody has
-# resubmitted an old spec that contains the pg_hba rule with which these scripts close a node. The scripts have no
-# record of that node, so the suggested command has to include --database.
+# Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients. A
+# node is also closed if somebody has resubmitted an old spec that still has the scripts' pg_hba rule for closing
+# it. The scripts have no record of such a node, so the suggested command has to include --database.
 def unfinished_rules: . as $db
   | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -221,6 +222,7 @@ def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
   | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
     "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
 
+# Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
 def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
@@ -249,8 +251,9 @@ def list_reasons_to_compare($primaries; $notes): .id as $id
       | "Patroni has failed over on \(.node) by itself, which can skip commits"),
     (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-# The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.
-def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
+# The rules for the saved result of the last row comparison (`verdict`). Only the first that applies is reported,
+# with all of its messages.
+def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
   [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
     "could not tell whether its nodes have missed any commits"; empty)],
   [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
@@ -266,4 +269,4 @@ def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities !=
   and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
 
 def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
-  | verdict_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
+  | comparison_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});

@@ -18,8 +18,8 @@ verify_databases() {
   require_healthy_databases "${REPORTS}"
 }
 
-# Checks each database, and prints a JSON report with its status and problems. If the restored data may be out of
-# date, that includes databases that are deployed but missing from it.
+# Checks each database, and prints a JSON report with its status and problems. If the restored etcd data may be out of
+# date, also reports the databases that are deployed but missing from that data.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
@@ -70,8 +70,8 @@ check_databases_until_stable() {
   echo "${reports}"
 }
 
-# Checks each database once, and prints its report. All of the checks receive the same context: {etcd, run}, which has
-# the etcd records and this run's options, followed by the reports of the previous attempt.
+# Checks each database once, and prints its report. `records` has the etcd keys that the checks need, and `earlier` has
+# the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters unknown_for restart context batch failed='' source=''
@@ -161,11 +161,11 @@ restart_spock_apply_worker() {
 # Then assesses that database again with the result, and updates REPORTS.
 compare_rows_where_needed() {
   local mode="$1"
-  local doubtful database status failovers outcome report others
+  local to_compare database status failovers outcome report others
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
-  doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
-  for database in ${doubtful}; do
+  to_compare=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${to_compare}; do
     status=0
     failovers=$(jq -r --arg id "${database}" 'select(.id == $id).failovers[]' <<<"${REPORTS}")
     if [[ -n "${failovers}" ]]; then request_comparison_after_failover "${database}"; fi
@@ -182,14 +182,16 @@ compare_rows_where_needed() {
   done
 }
 
-# Nothing shows which tables a failover has affected, so the repair script has to compare them all.
+# Adds a database to --compare after Patroni has failed over by itself. Such a failover can skip commits, and nothing
+# shows which tables they wrote, so the repair script has to compare all tables.
 request_comparison_after_failover() {
   local database="$1"
   info "Patroni has failed over by itself in database ${database}, which can skip commits, so this script asks for a comparison of all tables"
   OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
 }
 
-# Once a comparison has covered all tables, its verdict keeps track of any difference, and the failovers are dealt with.
+# Records Patroni's failovers as checked once all tables have been compared, so that they do not trigger another
+# comparison. Any difference that was found stays in the comparison's saved result.
 record_compared_failovers() {
   local keys key
   keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")

@@ -12,8 +12,8 @@ add_hosts_back_to_database() {
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
-    # Reload the spec only if this action has updated the database. Otherwise a reload could pick up a change that
-    # somebody else has made to the spec, and the next update would not detect that change and stop.
+    # Reload the spec only if this action has updated the database. Each update first checks that the spec is unchanged
+    # since it was loaded, and a needless reload would hide somebody else's edit from that check.
     is_update=$(read_current_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     observe_addition "${database}" "${known}"
@@ -63,8 +63,8 @@ read_current_action() {
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
-# Saves the progress of adding hosts to a database, by replacing the database's removal record in etcd. The new record
-# comes from a field of the current action: `record_before` before the action's update is sent, or `record` afterwards.
+# Saves the progress of adding hosts to a database, in the etcd key that lists what its removed hosts had. The new value
+# is a field of the current action: `record_before` before the action's update is sent, or `record` afterwards.
 save_addition_progress() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
@@ -114,11 +114,12 @@ prepare_copy_source_nodes() {
   omit_generated_columns "${database}" "${sources}"
 }
 
-# Marks each patroni.yaml as outdated in the Control Plane's records, so that the next update rewrites the file with the
-# current etcd members. The API's force_update would do that too, but it first changes Patroni's etcd passwords, so the
-# primaries step down if the update then stalls.
+# Flags each patroni.yaml as outdated in the Control Plane's etcd records, so that the next update rewrites the file
+# with the current etcd members. The API's force_update would do that too, but it first changes Patroni's etcd
+# passwords, so the primaries step down if the update then stalls.
 # Fails in three cases, in which the caller has to use force_update: an instance has a new address and needs new
-# certificates, a running task would overwrite the edited records, or the Control Plane is 0.6 and lacks the field.
+# certificates, a running task would overwrite the edited records, or the Control Plane is version 0.6, whose records
+# have no field for that flag.
 mark_patroni_configs_outdated() {
   local database="$1"
   local state has_moved marked
@@ -126,7 +127,7 @@ mark_patroni_configs_outdated() {
   has_moved=$(read_current_action .has_moved_instances) || abort
   if [[ "${has_moved}" != 'false' ]] || [[ "${state}" == 'modifying' ]]; then return 1; fi
   # Rarely: the last update was cancelled
-  record_cancelled_task_resources "${database}" || abort # first, as it ignores history older than the edit below
+  record_cancelled_task_resources "${database}" || abort # the edit below would make the task's history look stale
   marked=$(get_control_plane_etcd_value "/resource_state/${database}" | jq_mark_patroni_configs -c) || abort
   if [[ -z "${marked}" ]]; then return 1; fi
   require_unchanged_spec "${database}" || abort
@@ -134,9 +135,9 @@ mark_patroni_configs_outdated() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}" || abort
 }
 
-# Checks the nodes that are being copied, at each progress report of an update. If a copy is interrupted, adds the
-# reason to LAST_STATE. If Spock cannot resume the copy, cancels the task and exits, because the Control Plane would
-# wait for that copy forever.
+# Checks the nodes that are being copied, each time that the script reports the progress of a database update. If a copy
+# is interrupted, adds the reason to LAST_STATE, which that progress line shows. If Spock cannot resume the copy,
+# cancels the task and exits, because the Control Plane would wait for that copy forever.
 check_node_copies() {
   local path="$1" database="$2"
   local causes

@@ -1,5 +1,5 @@
-# Adds $hosts back to an API request, in the nodes and services that they had before their removal, which $record
-# lists.
+# Edits a database's update request to put $hosts back into the nodes and services that they had before their
+# removal. $record, from etcd, lists what each removed host had.
 # A node that no longer exists is copied from the $chosen node, or else from the surviving node that had the most
 # commits at the time of the removal.
 def add_host($host; $saved; key):

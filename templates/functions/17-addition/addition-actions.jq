@@ -2,8 +2,9 @@
 # an object with everything that is needed to show the action in the plan and to apply it:
 #   action, text, details   its name, and what the plan shows
 #   kind, request           the update that it sends, if any
-#   record_before           the database's removal record (its progress, in etcd) while that update is under way
-#   record                  the removal record afterwards
+#   record_before           the progress to save in etcd before that update is sent: the removed hosts, and the
+#                           nodes that are being copied, are closed to clients, or lack a first backup
+#   record                  the progress to save once the action has finished
 include "addition-facts";
 include "addition-requests";
 include "closing-rule";
@@ -28,8 +29,8 @@ def describe_parts($hosts):
 def list_reset_services($hosts):
   [.spec.services[]? | select(.service_type == "mcp") | "\(.service_id) on \(.host_ids[] | select(IN($hosts[])))"];
 
-# Updates the database's progress record for the nodes that $request adds. The record lists which nodes are
-# copied, which are closed to clients, and which still need a first backup.
+# Adds the new nodes of $request to the database's progress, which is saved in etcd. That progress lists which
+# nodes are copied, which are closed to clients, and which still need a first backup.
 def record_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
@@ -37,7 +38,8 @@ def record_new_nodes($request):
   | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique_names)
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
-# Whether an earlier run has already sent this update. find_update_to_resume applies the same test.
+# Whether an earlier run has already sent this database update, so that this run only has to wait for it.
+# find_update_to_resume applies the same test.
 def is_sent($kind; $request):
   .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
   and (.request | placement) == ($request | placement);
@@ -46,8 +48,8 @@ def describe_sending($kind; $request; $preparations):
   if is_sent($kind; $request) then ["Waits for the update that an earlier run has sent"]
   else $preparations + describe_update($request; "") end;
 
-# Returns the lines of the plan that describe the changes to Spock's catalogs and to etcd that precede the update.
-# prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
+# Returns the lines of the plan that describe the changes to Spock's catalogs and to etcd that precede the
+# update. prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: adds each node's instances to its own connection string, and leaves out the "
       + "generated columns of \(map(.source) | unique_names | names) during the copy"),
@@ -64,10 +66,10 @@ def withdrawal:
     kind: "withdrawal", $request, withdrawn: $hosts, details: describe_sending("withdrawal"; $request; []),
     record: (.record | del(.update))};
 
-# Plans the update that adds hosts to the database. If the update leaves any replicas or services for later, its
-# hosts get is_postponed, and receive the rest when the new nodes are opened to clients.
-# Only hosts that are not in the spec yet get is_being_added. Those hosts are removed again if the update fails,
-# and that must not happen to a host that somebody else has put back.
+# Plans the update that adds hosts back to the database. If their replicas or services have to wait until the new
+# nodes are opened to clients, the hosts are saved in etcd with is_postponed.
+# Hosts that are saved with is_being_added are removed again if the update fails. So that flag is set only for hosts
+# that are not in the spec yet, and never for a host that somebody else has put back.
 def addition:
   . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_goal($hosts) as $goal
   | build_first_update($goal) as $request | ($request | describe_parts($hosts)) as $parts

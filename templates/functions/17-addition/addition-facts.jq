@@ -1,4 +1,6 @@
-# Derives the facts that the plan of an addition needs from the observed state of a database: see observe_addition.
+# Helpers for planning how removed hosts are added back to a database. Their input is the output of
+# observe_addition, in which `record` is the etcd key that lists what the removed hosts had, and how far adding them
+# back has got.
 include "closing-rule";
 include "slot-names";
 
@@ -18,15 +20,15 @@ def returned_hosts:
 # the new nodes to clients.
 def postponed_hosts: .up as $up | recorded_hosts(.is_postponed) | map(select(IN($up[])));
 
-# The hosts on which a failed addition has left instances. Those must be deleted before another attempt, because
-# the Control Plane cannot finish a half-added node, and might not copy its data again.
+# The hosts on which a failed attempt to add them back has left instances. Those must be deleted before another
+# attempt, because the Control Plane cannot finish a half-added node, and might not copy its data again.
 def half_added_hosts:
   if .update | .kind == "withdrawal" or (.kind == "addition" and .outcome == "failed")
   then recorded_hosts(.is_being_added) else [] end;
 
-# Returns the hosts that must rejoin before any lost node can be added. That applies only if the database's name
-# is not valid in a slot name. Older Control Planes can then add nodes only while the database has a single node,
-# so all lost nodes have to be added in one update: see jq_list_rebuild_blockers.
+# Returns the hosts that still have to rejoin before any lost node can be added back. The list is empty unless the
+# database's name is not valid in a replication slot name. With such a name, older Control Planes can add nodes
+# only while the database has a single node, so all lost nodes have to be added in one update.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
@@ -49,9 +51,9 @@ def needs_opening: closed_nodes + postponed_hosts != [];
 # that update has succeeded.
 def needs_verification: closed_nodes != [] and .record.update.kind != "opening";
 
-# Whether a $request would give a replica to a new node that has no backup yet. That backup has to be taken
-# first, because Control Plane 0.10 refuses to back up a node unless the instance whose id sorts first is the
-# primary.
+# Whether a $request would give a replica to a new node that has no backup yet. The backup has to be taken first.
+# Control Plane 0.10 backs up a node only if the instance whose id sorts first is the primary, and the new
+# replica's id might sort first.
 def lacks_backup_for($request):
   .record.first_backups as $nodes | .request.spec.nodes as $current
   | any($request.spec.nodes[]; . as $node

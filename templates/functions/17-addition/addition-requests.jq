@@ -1,8 +1,8 @@
-# Builds the requests of an addition from what was observed of a database. A copied node is added in two
-# updates. The first creates it, closed to clients. The second opens it, and adds what had to wait:
+# Builds the API requests that add removed hosts back to a database. A copied node is added in two updates. The
+# first creates it, closed to clients. The second opens it, and adds what had to wait:
 #   services   a service cannot start while its node rejects its connections
-#   replicas   opening restarts the node on its own port, and the Control Plane would switch over to a replica for
-#              that
+#   replicas   opening the node restarts it on its usual port. If it had a replica by then, the Control Plane would
+#              switch over to that replica for the restart
 include "add-hosts";
 include "closing";
 include "closing-rule";

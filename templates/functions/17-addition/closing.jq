@@ -12,11 +12,11 @@ def open_node:
   | (.pg_hba_conf | arrays) |= map(select(. != closing_rule and (startswith(port_comment) | not)));
 
 # Whether a node can be moved to a random port (port 0) while it is closed to clients. The API's check for
-# duplicate ports treats port 0 as the database-wide port. So if the database has such a port, the node can move
-# only if no other node shares its host.
-def can_move($spec): (.port // $spec.port // 0) > 0
+# duplicate ports mistakes port 0 for the port that the spec sets for the whole database. So if the spec sets such
+# a port, the node can move only if no other node shares its host.
+def can_use_random_port($spec): (.port // $spec.port // 0) > 0
   and ($spec.port == null
     or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
 
 def close_node($spec): open_node | .pg_hba_conf = [closing_rule] + .pg_hba_conf
-  | if can_move($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;
+  | if can_use_random_port($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;

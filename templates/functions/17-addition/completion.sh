@@ -1,13 +1,14 @@
 # A node that the Control Plane has copied or restored is not yet equivalent to the node that was lost. A copy
 # subscribes only to the default replication sets and puts every table into one of them, so rows can silently fail to
-# replicate. Its sequences restart, so it can generate duplicate keys. Its materialized views are empty.
-# These functions complete such a node before it is opened to clients. They restore what the last backup recorded about
-# the lost node (the baseline), or else follow the surviving nodes.
+# replicate. Its sequences restart, so it can generate duplicate keys. Its materialized views are empty. These functions
+# complete such a node before it is opened to clients. They restore what the last backup recorded about the lost node.
+# Without such a record, they take the configuration of the surviving nodes.
 # Each step starts from the current state of Postgres, so it is safe to repeat. Verification reports whatever is still
 # missing afterwards.
 
 # Gives each new node the replication sets, sequences and settings of the node that it replaces. Then compares the rows
-# of each copied node with the node that it was copied from. --open-node skips all of this: see unchecked-nodes.sh.
+# of each copied node with the node that it was copied from. Does nothing if the operator has asked with --open-node to
+# open these nodes unchecked.
 complete_nodes() {
   local database="$1" nodes="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -46,7 +47,7 @@ wait_for_initial_sync() {
 }
 
 # Prints ready if the primary of every node answers, and the rebuilt node has finished copying its tables. Also saves
-# each node's replication sets, subscriptions and sequences to profiles-NODE.json.
+# each node's replication sets, subscriptions and sequences to metadata-NODE.json.
 probe_initial_sync() {
   local database="$1" node="$2"
   local metadata_file="${SCRATCH}/metadata-${node}.json"
@@ -55,7 +56,7 @@ probe_initial_sync() {
     && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${metadata_file}"
 }
 
-# Prints the result of a jq filter on profiles-NODE.json, where probe_initial_sync has saved the replication sets,
+# Prints the result of a jq filter on metadata-NODE.json, where probe_initial_sync has saved the replication sets,
 # subscriptions and sequences of all nodes of the database.
 read_node_metadata() {
   local node="$1" filter="$2"
@@ -72,9 +73,9 @@ change_node() {
   run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
-# Adds a placeholder for the rebuilt node to the baseline (each node's replication sets and sequences, as of the last
-# backup), if the node has no entry there. Otherwise the next backup would record the incomplete node as the expected
-# state.
+# Each backup saves the nodes' replication sets and sequences in etcd, as their expected state. If the rebuilt node has
+# no entry there, this adds a placeholder that identifies it as rebuilt. Otherwise the next backup would save the
+# incomplete node as the expected state.
 mark_node_as_rebuilt() {
   local database="$1" node="$2" expected="${3:-ready}"
   local saved_metadata
@@ -84,9 +85,9 @@ mark_node_as_rebuilt() {
   wait_for_initial_sync "${database}" "${node}" "${expected}"
 }
 
-# Creates what a rebuilt node lacks of the given kinds (such as extension, set, table or subscription), unless that
-# needs an operator's decision. A statement that fails only causes a warning, because verification will report whatever
-# is still missing.
+# Creates the objects that a rebuilt node lacks, unless that needs an operator's decision. `kinds` selects among
+# extension, set, table (a table's membership in a replication set), subscription and view. A statement that fails only
+# causes a warning, because verification will report whatever is still missing.
 create_missing_objects() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
@@ -142,8 +143,7 @@ copy_custom_set_tables() {
   for provider in ${providers}; do wait_for_subscriber "${database}" "${node}" "${node}" "${provider}"; done
 }
 
-# Waits until Spock has copied the tables to the rebuilt node. Gives up if the copy stops making progress, or after a
-# day.
+# Waits until Spock has copied the tables to the rebuilt node. Exits if the copy stops making progress, or after a day.
 wait_for_table_copies() {
   local database="$1" node="$2"
   local subject="the tables of ${node} in ${database}" deadline progress=''

@@ -1,5 +1,6 @@
-# Prints ready if every node's primary has answered and the rebuilt node has finished copying its tables, or else
-# what is still awaited. Reads a database, and then the replication metadata of its nodes.
+# Prints ready if every node's primary has answered and the rebuilt node has finished copying its tables, or else what
+# the script is still waiting for. Reads the API's description of the database, and then the replication metadata of its
+# nodes.
 input as $database | input as {$metadata, $rebuilt}
 | ([$database.spec.nodes[].name] - ($metadata | keys)) as $silent
 | if $silent != [] then "no primary of \($silent | join(", ")) answers"

@@ -1,12 +1,12 @@
-# Prints a database's new baseline: the replication sets, sequences and objects that each node should get if it is ever
-# rebuilt. Reads the nodes' current metadata with the old baseline, and then the list of what each node lacks.
-# Prints nothing while a node in the old baseline has been rebuilt but is still incomplete, because its incomplete state
-# would become the expected state.
-# The entry of a node that is currently absent is kept for its rebuild, and so are the subscriptions to that node. If an
-# object has changed on the surviving nodes, the absent node's entry gets the new definition too: once the survivors'
-# old entries are overwritten, nothing else would show that the change was deliberate.
+# Prints the metadata to save for a database: the replication sets, sequences and objects that each node should get if
+# it is ever rebuilt. Reads the nodes' current and previously saved metadata, and then the list of what each node lacks.
+# Prints nothing while a rebuilt node is still incomplete, because that would become its expected state.
+# A node that is currently removed keeps its saved entry, and the other nodes keep their saved subscriptions to it, so
+# that it can be rebuilt. If an object has changed on the surviving nodes, the removed node's entry gets the new
+# definition too. Otherwise the old definition would later look like something that only the removed node had.
 input as {$metadata, $saved_metadata} | input as $drift
-| [$metadata | to_entries[] | select($saved_metadata[.key]) | .value.system == $saved_metadata[.key].system] as $are_same
+| [$metadata | to_entries[] | select($saved_metadata[.key])
+  | .value.system == $saved_metadata[.key].system] as $are_same
 | if $are_same | any then $saved_metadata else {} end
 | select(. == {} or ($are_same | all) or ($drift | any(.is_of_rebuilt) | not))
 | ([to_entries[] as {$key, value: $before} | $metadata[$key] | select(.system == $before.system)

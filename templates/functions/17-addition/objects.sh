@@ -62,8 +62,8 @@ report_missing_objects() {
   done <<<"${findings}"
 }
 
-# Saves each node's replication sets, sequences and objects as the baseline, the state that the node should get if it is
-# ever rebuilt. Saves nothing while a rebuilt node is incomplete, because its incomplete state would become the expected
+# Saves each node's replication sets, sequences and objects in etcd, as the state that the node should get if it is ever
+# rebuilt. Saves nothing while a rebuilt node is incomplete, because its incomplete state would become the expected
 # state.
 save_node_metadata() {
   local database="$1"

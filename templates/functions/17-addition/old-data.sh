@@ -3,7 +3,7 @@
 # never finish. A host therefore gets an instance back only after it has recorded that its old data is set aside. If a
 # new node turns out to have started on old data anyway, its update is cancelled.
 
-# Exits unless each of the hosts has moved aside the data directories of the instances that were dropped from it.
+# Exits unless each of the hosts has set aside the data directories of the instances that were dropped from it.
 require_old_data_moved_aside() {
   local database="$1" hosts="$2"
   local cleared host

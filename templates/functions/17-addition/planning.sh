@@ -1,7 +1,7 @@
 # Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
-# Exits unless the instances whose data is missing here can be removed, and that an option names any database that
-# would be deleted.
+# Exits unless the instances whose data is missing here can be removed, and an option names any database that would be
+# deleted.
 # If this host has a new disk, the Control Plane still lists the instances that were on the old one, and rebuilds them
 # only after they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the
 # databases that have no node on any other host.
@@ -48,7 +48,7 @@ plan_host_additions() {
   local observation database actions
   observation=$(observe_hosts "${candidates}")
   for database in "${DATABASES[@]}"; do
-    if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
+    if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}"; then continue; fi
     plan_addition "${database}" "${observation}"
     actions=$(read_addition_plan "${database}" '.actions[].action')
     if [[ -n "${actions}" ]]; then ADDITIONS+=("${database}"); fi
@@ -107,10 +107,10 @@ probe_outdated_patroni() {
     | jq_lacks_etcd_server --arg voters "${voters}"
 }
 
-# Writes observation.json, from which adding hosts to a database is planned. It combines the files of load_database with
-# the facts in `known`, and has these fields:
-#   request, state, record   the database as it is now
-#   update                   the last update that these scripts had sent when this run began: see get_last_database_update
+# Writes observation.json, the input for planning how hosts are added back to a database. It combines the files that
+# load_database has written with the JSON in `known`, and has these fields:
+#   request, state, record   the database's current spec, its state in the API, and what its removed hosts had
+#   update                   the last update that an earlier run has sent: see get_last_database_update
 #   removal                  the plan for instances that must be removed first: see jq_plan_removal
 #   last_transition          the last row of the table in jq_plan_addition that this run has applied
 #   the hosts and options    see jq_observe_hosts
@@ -153,8 +153,9 @@ announce_host_additions() {
   if [[ -n "${withdrawn}" ]]; then add_irreversible_effect 'deleting what a failed attempt has added'; fi
 }
 
-# Writes the body of a planned database update to KIND.json. KIND is addition, withdrawal (which undoes a failed
-# addition) or opening (which admits clients). The file is empty if no such update is planned.
+# Writes the body of a planned database update to KIND.json. KIND is `addition` (adds hosts back), `withdrawal` (undoes
+# a failed attempt at that) or `opening` (opens the new nodes to clients). The file is empty if no such update is
+# planned.
 write_update_request() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -190,7 +191,7 @@ require_source_node() {
   fi
 }
 
-# Exits unless new nodes can be closed to clients, or that writes are paused.
+# Exits unless new nodes can be closed to clients, or writes are paused.
 # A new node accepts writes before its peers subscribe to it, and those rows never replicate. The argument lists the
 # databases that are restored from a backup and then get further nodes.
 require_no_writes_to_new_nodes() {
@@ -223,7 +224,7 @@ can_close_nodes_to_clients() {
   [[ "${answer}" == 'true' ]]
 }
 
-# Warns about new nodes that keep their usual port while they are closed to clients (see can_move in closing.jq). Only a
+# Warns about new nodes that keep their usual port while they are closed to clients (closing.jq says when). Only a
 # pg_hba.conf rule then keeps clients out. That rule does not stop clients on the node's own host, and it makes libpq
 # fail instead of trying its next host.
 warn_of_reachable_closed_nodes() {

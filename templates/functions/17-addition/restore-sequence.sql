@@ -1,11 +1,10 @@
 -- Gives a sequence on a rebuilt node the definition that was recorded at the last backup, and moves the sequence past
 -- the last key that the lost node generated.
 -- The lost node kept generating keys after the backup, so its last key has to be found in the table's column. The
--- candidates are the keys at or beyond the recorded position that differ from it by a multiple of the increment.
--- Normally the last candidate is taken. If another node's sequence has a position in that same series, some candidates
--- belong to that node. The widest gap before that node's position is then taken as the boundary between the two ranges.
--- A sequence that was unused at the backup is advanced only if a candidate exists and is followed by a gap of at least
--- 1000 steps.
+-- sequence can have generated the keys that lie a whole number of increments after its recorded position, and normally
+-- the last of those is taken. If another node's sequence is further ahead in the same series, some of those keys are
+-- that node's. The lost node's keys are then assumed to end at the widest unused stretch before that node's position. A
+-- sequence that was unused at the backup is advanced only if such a key is followed by at least 1000 unused ones.
 -- Writes: ALTER SEQUENCE and setval, on this node only
 SET plan.sequence = :'sequence';
 DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;

@@ -1,9 +1,9 @@
 # A new node stays closed to clients until it has been completed and verified. If that keeps failing, the operator can
-# name the node with --open-node, and it opens as it is. No other option opens a node. The checks that were left out
-# are still owed, so the node is not recorded as complete, and the next verification compares all of its rows.
+# name the node with --open-node, and it opens as it is. No other option opens a node. The skipped checks still have to
+# be done later, so the node is not recorded as complete, and the next verification compares all of its rows.
 
-# Succeeds if --open-node names each of these nodes. A database's new nodes are checked and opened together, so one that
-# is not named keeps the checks in force for all. is_unchecked in addition-facts.jq applies the same test.
+# Succeeds if --open-node names each of these nodes. A database's new nodes are opened in one update, so if the option
+# omits any of them, all of them are checked. is_unchecked in addition-facts.jq applies the same test.
 should_open_unchecked() {
   local database="$1" nodes="$2"
   local named node
@@ -18,7 +18,8 @@ get_open_node_option() {
   echo "--open-node ${database}=${nodes//$'\n'/,${database}=}"
 }
 
-# Makes sure that nodes which were never completed do not count as complete from now on.
+# Records that --open-node has opened these nodes without their checks. The next verification then compares all tables,
+# and backups do not save the nodes' incomplete metadata as their expected state.
 record_unchecked_nodes() {
   local database="$1" nodes="$2"
   local verdict node state
@@ -34,8 +35,8 @@ record_unchecked_nodes() {
   done
 }
 
-# Adds to the confirmation prompt that --open-node applies to a node that is restored from its backups. For a copied
-# node, jq_list_addition_effects does that.
+# Warns in the confirmation prompt if --open-node would open a node unchecked after it is restored from its backups.
+# jq_list_addition_effects gives the same warning for a node that is copied.
 announce_unchecked_restored_node() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,6 +1,6 @@
 # Turns a database's old spec into a request that restores only $node, from its first repository, on one of the $healthy
-# hosts. The services are added later, with the other hosts. The user's scripts are left out, because they have already
-# run on this data.
+# hosts. The database's services are added later, together with its other nodes. The user's scripts are left out,
+# because they have already run on this data.
 # If $is_closing, the node is created closed to clients. A restore that fails at a late step starts over, which would
 # discard any rows that clients had written in the meantime.
 include "closing";

@@ -1,6 +1,6 @@
-# Exits unless each database to be restored has backups of its source node.
-# Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
-#   order.json      the restore request from etcd: see save_database_restore_request
+# Exits unless each database to be restored has backups of the node that is chosen for the restore.
+# Sets DATABASES_TO_RESTORE to the databases that can be restored now, and writes these files for each:
+#   order.json      the database's old spec, as save_database_restore_request stored it in etcd
 #   attempts.json   variants of the old spec with different repositories, one per line, in the order to try them
 #   creation.json   the API request that restores the first variant
 plan_database_restores() {
@@ -10,7 +10,7 @@ plan_database_restores() {
     if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
     plan_database_restore "${database}"
     directory="${SHARED_SCRATCH}/databases/${database}"
-    if [[ -s "${directory}/creation.json" ]]; then RESTORATIONS+=("${database}"); fi
+    if [[ -s "${directory}/creation.json" ]]; then DATABASES_TO_RESTORE+=("${database}"); fi
   done
 }
 
@@ -140,8 +140,8 @@ open_restored_node() {
   record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
 }
 
-# Tries to restore from each repository in turn, until one works. If this run has resumed an earlier attempt and that
-# attempt has failed, continues with the next repository.
+# Tries to restore from each repository in turn, until one works. If `resumed_task` is given, it is an earlier run's
+# attempt that has failed, so this starts with the repository after the one that it used.
 try_restore_from_each_repository() {
   local database="$1" resumed_task="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -215,11 +215,11 @@ delete_restore_request() {
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Prints the databases that this run will restore from a backup and then extend with copies of the restored node. Those
-# are the databases for which a host of another node has already joined the cluster.
+# Prints the databases for which this run will restore one node from a backup, and then copy that node to create others.
+# That applies if a host of one of the other nodes has already joined the cluster.
 list_multi_node_restores() {
   local database directory
-  for database in "${RESTORATIONS[@]}"; do
+  for database in "${DATABASES_TO_RESTORE[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
     jq -nr --arg registered "${REGISTERED_HOSTS}" 'input as $creation | $creation.spec.nodes[0].name as $restored
       | select(any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[])))
@@ -227,7 +227,8 @@ list_multi_node_restores() {
   done
 }
 
-# Prints the task that is creating the database or has created it, so that the restore is not started twice.
+# Prints the ID of the API task with which an earlier run started restoring the database, so that the restore is not
+# started twice. Prints nothing if that task has failed or was cancelled.
 find_restore_task_to_resume() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,14 +1,14 @@
--- An operator who leaves a difference as it is has looked at those rows, and at no others. So the decision is saved
--- with fingerprints of the differing rows, and a later comparison asks again unless it finds only those fingerprints.
--- A fingerprint is a hash, so no key or value of a row is saved in etcd.
+-- The operator can accept that some rows differ between nodes. That decision must cover only the rows that were shown.
+-- So it is saved with a fingerprint of each of those rows, and a later comparison asks again if it finds any other. A
+-- fingerprint is a hash, so no key or value of a row is saved in etcd.
 --
--- Defines `keep_accepted` and `describe_accepted`.
+-- Defines `keep_accepted_differences` and `describe_accepted`.
 -- Writes: temporary tables and functions, from the keys in plan_comparison
 
--- Returns a fingerprint of each node's version of each differing row in these tables. It leaves out what
--- replication changes on all nodes alike. So a row with delta-apply columns is described by how far the nodes are
--- apart, and a row without a key by its surplus. A row that kept changing while it was read has no version, and
--- only its key counts.
+-- Returns a fingerprint (a hash) of each node's version of each differing row in these tables. Normal replication
+-- must not change the fingerprint. So for delta-apply columns, such as balances, it covers only the amount by which
+-- the nodes differ, and in a table without a key, only the number of extra copies. For a row that kept changing
+-- while it was read, it covers only the key.
 CREATE FUNCTION pg_temp.fingerprint_rows(names text[])
 RETURNS TABLE (name text, node text, copy_of text, fingerprint bigint) LANGUAGE sql AS $$
   WITH versions AS (
@@ -31,9 +31,9 @@ RETURNS TABLE (name text, node text, copy_of text, fingerprint bigint) LANGUAGE 
     || CASE WHEN is_busy THEN '' ELSE ROW(surplus, coalesce(balances.hash, versions.hash))::text END, 0)
   FROM versions LEFT JOIN balances USING (name, key, node) $$;
 
--- Returns, for each table and node, one fingerprint of all differing rows together, and one for each row. The
--- second kind keeps a difference accepted after some of its rows have been cleaned up. It is null if there are too
--- many.
+-- Returns the fingerprints (hashes) of the differing rows for each table and node. `whole` is one fingerprint of
+-- all those rows together. `parts` has one for each row, or is null above 500 rows. With `parts`, a difference that
+-- the operator has accepted stays accepted after some of its rows have been corrected.
 CREATE FUNCTION pg_temp.fingerprint_tables(names text[])
 RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LANGUAGE sql AS $$
   SELECT name, node, copy_of, jsonb_build_array(left(to_hex(hashtextextended(sum(fingerprint)::text, 0)), 10)),
@@ -42,17 +42,20 @@ RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LAN
     FROM pg_temp.fingerprint_rows(names)) AS numbered
   GROUP BY 1, 2, 3 $$;
 
--- Answers the question about each table in which the operator has accepted every differing row, unless a new loss
--- may have touched that table. A new copy of a node has the rows of its source, so the source's fingerprints apply
--- to it. Earlier releases saved only the number of rows, which matches no fingerprint.
-CREATE FUNCTION pg_temp.keep_accepted() RETURNS void LANGUAGE sql AS $$
+-- Decides "leave it" for each table whose differing rows the operator has all accepted earlier, so that the script
+-- does not ask again. A table that newly missed commits may have touched is asked about anyway. A new copy of a
+-- node is checked against its source node's fingerprints. Earlier releases saved only a row count, which never
+-- matches.
+CREATE FUNCTION pg_temp.keep_accepted_differences() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET answer = 'leave it'
-  WHERE NOT is_blocking AND NOT EXISTS (SELECT FROM missed_commits WHERE is_new AND missed_commits.name = q.name) AND name IN (
+  WHERE NOT is_blocking AND NOT EXISTS (SELECT FROM missed_commits WHERE is_new AND missed_commits.name = q.name)
+  AND name IN (
     SELECT name FROM request, pg_temp.fingerprint_tables(ARRAY(SELECT jsonb_object_keys(accepted))),
       jsonb_extract_path(accepted, name, coalesce(copy_of, node)) AS saved
     GROUP BY name HAVING every((saved @> whole OR saved @> parts) IS TRUE)) $$;
 
--- Returns what is saved about the differences that the operator leaves: {TABLE: {NODE: [WHOLE, PART, ...]}}.
+-- Returns the fingerprints to save for the tables whose differences the operator accepts, as {TABLE: {NODE:
+-- [fingerprint of all differing rows, fingerprint of each row, ...]}}.
 CREATE FUNCTION pg_temp.describe_accepted(names text[]) RETURNS jsonb LANGUAGE sql AS $$
   SELECT coalesce(jsonb_object_agg(name, by_node), '{}') FROM (
     SELECT name, jsonb_object_agg(node, whole || coalesce(parts, '[]')) AS by_node

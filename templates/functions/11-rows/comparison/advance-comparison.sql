@@ -8,35 +8,36 @@
 --   checked             {NODE: TIME}: the plan covers the transactions that the node has discarded up to that time
 --   accepted            the differences that the operator has decided to leave: see accept-differences.sql
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
---   proposal            {id, is_approved, is_open_ended, open_copies, lookups} for the changes with evidence, or null
---   approvals           [{id, changes_rows}] for the --approve IDs that have taken a choice in this run
---   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}], with
---                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query.
---                       A question `needs_pause` if only rows that keep being written prevent it from being settled
---   joint_choices       [{id, source, tables}] that answer several questions at once
+--   proposal            {id, is_approved, is_open_ended, open_copies, lookups} for the proposed changes, or null
+--   approvals           [{id, changes_rows}] for the --approve IDs that have matched a choice in this run
+--   questions           the tables on which the operator must decide, as [{table, rows, obstacle, is_blocking,
+--                       is_expected, answer, reason, busy, unseen, lookup, needs_pause, choices}]: see
+--                       list-questions.sql. Each of the `choices` is {id, source, counts}
+--   joint_choices       [{id, source, tables}] that decide on several tables at once
 --   balances            the compared tables that have delta-apply columns
---   complete, gaps      a node with no known missed commit, or null, and [{node, name, cause}] for what others may lack
+--   complete            a node that is not known to have missed any commit, or null
+--   gaps                [{node, name, cause}]: why other nodes may lack commits, with the table's name if it is known
 --   lagging             [{node, rows, tables}]: the nodes that lack commits, and the rows that only those nodes have
 --   doubts              [{node, origin, text}]: why the missed commits may have changed more than the WAL shows
 -- Writes: plan_comparison
 CREATE FUNCTION pg_temp.advance(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE failed record;
 BEGIN
-  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.set_current_table(NULL);
   IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
   PERFORM pg_temp.read_candidates();
-  PERFORM pg_temp.find_gaps();
+  PERFORM pg_temp.find_missed_commits();
   PERFORM pg_temp.prove_changes();
   PERFORM pg_temp.watch_busy_rows();
   PERFORM pg_temp.list_unexplained();
   PERFORM pg_temp.list_questions();
-  PERFORM pg_temp.keep_accepted();
-  PERFORM pg_temp.widen_questions();
+  PERFORM pg_temp.keep_accepted_differences();
+  PERFORM pg_temp.ask_about_linked_tables();
   INSERT INTO plan_comparison.scans (name) TABLE tied ON CONFLICT DO NOTHING;
   IF FOUND THEN RETURN false; END IF;
   PERFORM pg_temp.explain_questions();
   PERFORM pg_temp.offer_choices();
-  PERFORM pg_temp.take_answers();
+  PERFORM pg_temp.take_decisions();
   RETURN true;
 EXCEPTION WHEN OTHERS THEN
   UPDATE plan_comparison.scans SET failures = failures + 1, error = SQLERRM
@@ -44,7 +45,7 @@ EXCEPTION WHEN OTHERS THEN
   RETURNING name, failures INTO failed;
   IF NOT FOUND THEN RAISE; END IF;
   IF failed.failures >= 3 AND SQLSTATE = '55P03' THEN
-    PERFORM pg_temp.open_connection('locks of ' || node, nodes) FROM nodes; -- the existing ones may be busy
+    PERFORM pg_temp.open_connection('locks of ' || node, nodes) FROM nodes; -- the open connections may be blocked
     RAISE '% stays locked%', failed.name,
       (SELECT coalesce(string_agg(pg_temp.describe_blockers('locks of ' || node) || ' on ' || node, ''), '') FROM nodes);
   END IF;

@@ -1,4 +1,4 @@
-# Builds the input of a row comparison (its "request"). Reads four values: the output of gather_row_divergence_evidence,
+# Builds request.json, the input of a row comparison. Reads four values: the output of gather_row_divergence_evidence,
 # the addresses of the nodes, {NODE: SOURCE} for the nodes that are new copies, and the --approve IDs that have already
 # been applied.
 include "closing-rule";
@@ -14,6 +14,7 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
     # A comparison result saved by plan 0.4 or earlier does not say which node lacks rows, so any node may.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
-# Shorten long lists, because the request must fit into one argument of psql. "*" means every compared table.
+# Shorten long lists, because this JSON must fit into one argument of psql. The table name "*" stands for every
+# compared table.
 | if (.tables | length) > 500 then .is_total = true | .tables = [] else . end
 | .earlier_gaps |= (if length > 200 then map(.name = (null, (.name | values | "*"))) else . end | unique)

@@ -1,21 +1,24 @@
-# Builds the result of a row comparison (its "verdict"), which is saved in etcd for later runs. Reads the comparison's
-# input and its last repair plan. $blocker says why the plan was not applied, and is empty otherwise.
-#   run                        the run of the repair script that produced the verdict
+# Builds the result of a row comparison, which is saved in etcd for later runs. Reads the comparison's input and its
+# last repair plan. $blocker says why the plan was not applied, and is empty otherwise.
+#   run                        the run of the repair script that produced this result
 #   findings, remarks          sentences on what is left to do, and on the differences that are left on purpose
-#   changes, questions         what is left of the plan. `plan_id` approves those changes that no question covers
+#   changes, plan_id           the row changes that are still to be made, and the ID that approves the proposed ones
+#   questions                  the tables on which the operator has yet to decide
 #   is_unfinished, is_total    whether the comparison ran out of time, and whether it was to cover all tables
 #   tables                     the tables to compare again
-#   gaps                       why nodes may lack commits. Kept while rows differ, as the original evidence is deleted
-#   checked, notes             the discarded transactions and the repair notes that the comparison has covered
+#   gaps                       why nodes may lack commits. Kept while rows differ, because the evidence is deleted
+#   checked                    {NODE: TIME}: the comparison has covered what Spock had discarded there by that time
+#   notes                      the saved warnings about missing rows that the comparison has covered
 #   accepted                   the differences that the operator has decided to leave: see accept-differences.sql
 include "plan-words";
 
-def remaining_gaps: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
+# The reasons why nodes may lack commits, limited to the tables that still differ.
+def remaining_missed_commits: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
   | [.gaps[]? | select(if .name then $differing[.name] else $differing != {} end)];
 
-# The fingerprints of accepted rows are part of the next request, which must fit into one argument of psql. If they
-# are too long, keep only the one that covers all rows of a table, or else none. A later comparison then asks again
-# sooner.
+# The fingerprints (hashes) of the rows whose differences the operator has accepted are passed to the next
+# comparison, in one argument of psql. If they are too long for that, keep only each table's overall fingerprint,
+# or else none. The only cost is that the operator may be asked about those rows again.
 def shorten_fingerprints:
   def shorten(rule): if (tojson | length) > 30000 then (.[] | objects) |= rule else . end;
   shorten(map_values(.[:1])) | shorten({});
@@ -30,7 +33,7 @@ input as $request | input
     changes, plan_id: .proposal.id, questions: (open_questions | map(del(.lookup))),
     notes: $request.notes,
     checked: ($request.checked + if $blocker == "" then .checked else {} end),
-    gaps: (if $blocker == "" then remaining_gaps else $request.earlier_gaps end),
+    gaps: (if $blocker == "" then remaining_missed_commits else $request.earlier_gaps end),
     tables: ([.changes[].table, open_questions[].table] + tables_to_pause - ["the schema"] | unique),
     findings: [
       (select($blocker != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($blocker)"),

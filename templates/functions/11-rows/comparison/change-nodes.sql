@@ -5,7 +5,7 @@
 --
 -- Each node gets all of its changes in one transaction, or none. This session sends the COMMIT, so nothing more is
 -- committed once the session has been terminated. Returns an array of {node, table, inserts, updates, deletes} and
--- {node, error, is_rejection}. If a node rejects a table's proposed changes twice, the operator is asked about that
+-- {node, error, is_rejection}. If a node rejects a table's proposed changes twice, the operator must decide on that
 -- table.
 -- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
 CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
@@ -25,7 +25,8 @@ BEGIN
   LOOP
     PERFORM pg_temp.perform(target, format('pg_temp.check_references(%L)', wanted));
   END LOOP;
-  -- Check the approval last, because a new copy may have been opened to clients while its rows were written.
+  -- Check for unapproved changes last. A new copy of a node needs no approval while it is closed to clients, but it
+  -- may have been opened while these rows were being written.
   wanted := NULL;
   IF target IN (SELECT node FROM pg_temp.find_unapproved()) THEN
     RAISE 'the changes are not approved, and the node is not a new copy that is closed to clients';
@@ -34,7 +35,7 @@ BEGIN
   SELECT node, name, key, (SELECT id FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (id bigint))
   FROM plan_comparison.changes WHERE node = target AND old_row IS NULL;
 EXCEPTION WHEN OTHERS THEN
-  IF wanted IS NULL OR SQLSTATE ~ '^(08|40|5)' THEN RAISE; END IF; -- a connection, a lock or a resource, not the rows
+  IF wanted IS NULL OR SQLSTATE ~ '^(08|40|5)' THEN RAISE; END IF; -- not caused by this table's rows
   RAISE USING MESSAGE = SQLERRM, TABLE = wanted;
 END $$;
 
@@ -84,7 +85,8 @@ BEGIN
     RETURN;
   END;
   PERFORM pg_temp.execute(target, 'COMMIT');
-  -- Drop the repair's replication origin, because a node can track only a limited number of origins.
+  -- Drop the replication origin that kept the repair from replicating, because a node can track only a limited
+  -- number of origins.
   PERFORM pg_temp.perform(target, 'pg_replication_origin_session_reset()');
   PERFORM pg_temp.perform(target, $sql$ pg_replication_origin_drop('plan_recovery') $sql$);
 END $$;

@@ -1,5 +1,6 @@
 -- Connects this session to the primary of each node, as Spock does. It calls the library of dblink without creating the
--- extension. `request` is described in comparison.sh, and `settings` and `prelude` prepare a node's session.
+-- extension. `request` is the comparison's input: see comparison.sh. `settings` and `prelude` are SQL that prepares the
+-- session on each node.
 -- Writes: temporary tables, and a sync event on each node
 SET application_name = :'session';
 SET enable_nestloop = off; -- a wrong estimate must not make a join take quadratic time
@@ -42,8 +43,9 @@ CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS
     WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
       < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
 
--- Returns text for an error message that lists a node's oldest transactions with more than a read lock. Prepared
--- transactions are listed separately, because they have no session.
+-- Returns the end of an error message, which names the oldest transactions on a node that have more than a read
+-- lock, and so may be blocking the script. Prepared transactions are listed separately, because they have no
+-- session.
 CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql AS $$
   SELECT '. Look at ' || string_agg(name, ', and ') FROM pg_temp.query(node, $sql$
     SELECT name FROM (
@@ -105,9 +107,10 @@ SELECT pg_temp.wait_for_lost_providers();
 SELECT pg_temp.catch_up();
 SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 
--- Lists the replicated tables of all nodes. `is_strict` means that each row must exist on all nodes or on none. A
--- table with a row filter is not strict, because the filter sees only the key of a deleted row and may block the
--- delete. `largest` is the node with the most rows, which later splits the table into ranges of keys.
+-- Lists the replicated tables of all nodes. `is_alike` means that the table has the same definition on all nodes.
+-- `is_strict` means that a row must exist on all nodes or on none. That is not so if deletes do not replicate, or
+-- if a row filter, which sees only the key of a deleted row, may block them. `largest` is the node with the most
+-- rows, which chooses the key ranges to compare.
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
@@ -123,8 +126,8 @@ FROM nodes, pg_temp.query(node, $sql$
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- Lists the tables that cannot be compared because they differ by design. Only some nodes subscribe to the
--- replication set of such a table, and no other set delivers the same changes to all nodes.
+-- Lists the tables whose rows differ between nodes by design, and so cannot be compared: only some nodes subscribe
+-- to the table's replication set, and no other set delivers the same changes to all nodes.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),
@@ -146,7 +149,8 @@ UPDATE tables SET is_alike = false WHERE name IN (TABLE split_tables);
 CREATE TEMP VIEW links AS
 SELECT DISTINCT root, other FROM nodes, pg_temp.query(node, 'TABLE links') AS (root text, other text);
 
--- Replaces the rows in a node's staging table with the result of a query, a few megabytes at a time.
+-- Sends the result of a local query to a node, where it replaces the rows of the temporary table `staged`. It is
+-- sent a few megabytes at a time.
 CREATE FUNCTION pg_temp.stage(connection text, query text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE batch text;
 BEGIN

@@ -1,22 +1,24 @@
--- A row records only the transaction that wrote it last, so it does not show whether it includes all earlier writes,
--- and no single row can prove that it is the better version. The source of a repair is therefore a whole node, the
--- "complete" node: one for which no missed or discarded commit is on record. Spock can skip a change without a trace,
--- so that node's rows are only a proposal, which the operator still has to approve.
+-- Chooses the node from which a repair takes its rows: the "complete" node, which is not known to have missed or
+-- discarded any commit. The choice cannot be made row by row, because a row shows only the transaction that wrote it
+-- last, and not whether it includes all earlier writes. Spock can skip a change without a trace, so even the complete
+-- node's rows are only a proposal, which the operator has to approve.
 --
 -- Defines `complete_node`, which is empty if there is no such node.
 -- Writes: temporary tables
 
--- Each row of `gaps` is a reason why a node's data may be wrong, such as missed commits, with the affected table if
--- that is known. `is_new` is false if an earlier comparison found the same reason and left rows that still differ.
+-- Each row is a reason why a node's data may be wrong, such as missed commits. `name` is the affected table, if
+-- that is known. `is_new` is false if the reason was carried over from an earlier comparison that left differing
+-- rows.
 CREATE TEMP TABLE missed_commits (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
 
 CREATE TEMP VIEW complete_node AS
-SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM missed_commits) ORDER BY node LIMIT 1;
+SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM missed_commits)
+ORDER BY node LIMIT 1;
 
--- Fills `gaps` with the reasons why a node's data may be wrong: missed, discarded or repeated commits. A commit
--- that was applied twice counts only where repeating it changes the result: in a delta-apply column, or in a table
--- without a key.
-CREATE FUNCTION pg_temp.find_gaps() RETURNS void LANGUAGE sql AS $$
+-- Fills `missed_commits` with the reasons why a node's data may be wrong: missed, discarded or repeated commits. A
+-- commit that was applied twice counts only where repeating it changes the result: in a delta-apply column, or in a
+-- table without a key.
+CREATE FUNCTION pg_temp.find_missed_commits() RETURNS void LANGUAGE sql AS $$
   INSERT INTO missed_commits
   SELECT node, name, 'has missed commits of ' || origin FROM plan_comparison.evidence WHERE origin IS NOT NULL
   UNION SELECT node, name, 'has discarded transactions' FROM request, nodes, pg_temp.query(node, format(

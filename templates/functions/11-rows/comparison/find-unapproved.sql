@@ -2,8 +2,8 @@
 -- is made only if the operator has approved it. There is one exception: a new copy of a node is made equal to its
 -- source without approval while it is closed to clients, because nobody can have relied on its rows yet.
 --
--- `find_unapproved` is the only definition of that rule. change-nodes.sql enforces it before each commit, and the
--- planner uses it to know what to ask.
+-- `find_unapproved` is the only definition of that rule. change-nodes.sql enforces it before each commit, and
+-- offer-choices.sql uses it to find out what the operator still has to approve.
 -- Writes: temporary functions
 
 -- Lists the newly copied nodes that reject clients right now. Each call reads the nodes' pg_hba.conf, because etcd
@@ -17,8 +17,9 @@ CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source te
 CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS text LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
 
--- Finds the planned row changes that the operator has not approved. Returns the node of each change, and its
--- `subject`, which identifies the choice that would approve it. offer-choices.sql explains what an approval covers.
+-- Finds the planned row changes that the operator has not approved. Returns each change's node and `subject`. The
+-- subject says what the operator would have to approve: the proposed repair as a whole, or the choice for one
+-- table.
 CREATE FUNCTION pg_temp.find_unapproved() RETURNS TABLE (subject text, node text) LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY

@@ -45,5 +45,5 @@ def describe_completeness: select(.gaps | length > 0)
         | .joint_choices | in_order_of_source[]
         | "    --approve \(.id)   " + if .source then "\(.source) is right in all of them" else "leave them as they are" end
         + if IN(.source; $open_ended[]) then " (open-ended where marked above)" else "" end)),
-  (select(is_held and .changes != []) | "  The changes at the top of this plan are not applied until you have decided on these tables. They are the same whichever node you choose"),
+  (select(is_blocked and .changes != []) | "  The changes at the top of this plan are not applied until you have decided on these tables. They are the same whichever node you choose"),
   (select(open_questions != [] or needs_approval) | "  To approve choices, run the same command again with their IDs: --approve ID,ID")))

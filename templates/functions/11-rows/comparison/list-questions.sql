@@ -1,18 +1,20 @@
--- Lists the "questions": the tables for which the operator must decide which node is right. That is necessary if no
--- missed commit explains a difference (see prove-changes.sql), because only the application's owner knows the right
--- version. If every node may lack commits, each table that those commits wrote is a question too, because its rows can
--- be equal on all nodes and still be wrong.
+-- Lists the tables for which the operator must decide which node has the right rows (the "questions"). If no missed
+-- commit explains a difference, only the application's owner knows the right version. If every node may lack commits,
+-- the operator is also asked about each table that those commits wrote, because its rows can be equal on all nodes and
+-- still be wrong.
 --
 -- Defines `list_questions`.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint, is_busy boolean);
 CREATE INDEX ON unexplained (name, key);
+-- One row for each table on which the operator must decide. `obstacle` says why the table could not be compared.
+-- `busy` counts the rows that applications keep writing, and `unseen` those of them that were never seen to differ.
 CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obstacle text, is_blocking boolean,
   is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
   needs_pause boolean, may_be_intended boolean DEFAULT false);
 
 -- Fills `unexplained` with the keys whose rows differ between nodes, and for which no repair has been proposed.
--- Also removes from `candidates` the keys whose rows have turned out to be equal, so that they are not read again.
+-- Also removes the keys whose rows have turned out to be equal from `candidates`, the list of keys to read again.
 CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO unexplained
   SELECT name, key, greatest(max(copies) - min(copies), 1), false FROM states
@@ -34,7 +36,7 @@ BEGIN
       FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards') AS (origin oid, at timestamptz))
     SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN commits USING (origin, at);
   FOR scan IN SELECT * FROM scans WHERE has_key AND NOT is_strict AND name IN (SELECT name FROM unexplained) LOOP
-    PERFORM pg_temp.turn_to(scan.name);
+    PERFORM pg_temp.set_current_table(scan.name);
     RETURN QUERY WITH deletes AS MATERIALIZED (
         SELECT node, key COLLATE "C" FROM nodes, pg_temp.query(node, format(
           'SELECT key FROM pg_temp.list_discarded_keys(%L, %L) WHERE copies = 0', scan.name, '-infinity'))
@@ -42,7 +44,7 @@ BEGIN
       SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN deletes USING (node, key)
       WHERE name = scan.name;
   END LOOP;
-  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.set_current_table(NULL);
 END $$;
 
 -- The tables that may be wrong on every node, because no node is known to have every commit.
@@ -53,14 +55,15 @@ WHERE NOT EXISTS (TABLE complete_node) AND (
   OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
 
 -- Fills `questions` with the tables on which the operator must decide. `is_blocking` means that missed commits may
--- have touched the table's rows. The rest of the repair then waits for the decision, so that those commits are not
--- applied only in part. `is_expected` means that the rows may differ by design, and that no node has discarded a
--- change to them.
+-- have written the table. The whole repair then waits for the decision, so that those commits are not applied only
+-- in part. `is_expected` means that the table's rows may differ by design, and that Spock has discarded no change
+-- to them, so no decision is required.
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     written AS (
       SELECT name FROM plan_comparison.evidence WHERE kind = 'written'
-      UNION SELECT name FROM missed_commits WHERE is_new AND name IS NOT NULL AND node IN (SELECT node FROM discards)),
+      UNION SELECT name FROM missed_commits
+      WHERE is_new AND name IS NOT NULL AND node IN (SELECT node FROM discards)),
     suspects AS (
       TABLE disputed
       UNION SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
@@ -103,7 +106,7 @@ SELECT name FROM tables WHERE root IN (
   SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
   WHERE rows > 0 AND answer IS NULL AND NOT is_expected);
 
-CREATE FUNCTION pg_temp.widen_questions() RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.ask_about_linked_tables() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   LOOP
     UPDATE questions SET may_be_intended = is_expected, is_expected = false, answer = NULL
@@ -133,9 +136,9 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   WHERE tables.name = q.name AND obstacle IS NULL;
   UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
--- Lists the nodes that lack commits and so could be rebuilt, with the number of rows that a rebuild would lose. If
--- any node has missed commits, a node that has merely discarded transactions is not listed: it may have the only
--- copy of those missed commits.
+-- Lists the nodes that lack commits, to suggest which one to rebuild, with the number of rows that a rebuild would
+-- lose. If any node has missed commits, a node that has merely discarded transactions is not suggested, because it
+-- may have the only copy of the commits that the other node has missed.
 CREATE TEMP VIEW lagging AS
 WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
   versions AS (

@@ -1,11 +1,11 @@
--- The operator approves a plan minutes after reading it, and the rows are read again in between. An approval must not
--- cover more than what was shown. So each choice has a list of the changes that it allows, its "terms". The choice's ID
--- is a hash of those terms, and approving the ID approves exactly those terms. If the rows have changed meanwhile, the
--- ID matches no choice, and the script asks again.
+-- Builds the repair choices that the operator can approve. The rows are read again after the approval, and may have
+-- changed since they were shown. So each choice has a list of the row changes that it allows (its "terms"), and its
+-- --approve ID is a hash of that list. If other changes are needed by then, the ID no longer matches, and the script
+-- asks again.
 --
 -- A choice has a `subject` and an `answer`:
---   'the proposal'   'apply'                    the first choice: the changes of prove-changes.sql
---   a table          a node, or 'leave it'      that node is right, or the difference stays
+--   'the proposal'   'apply'                    make the changes that prove-changes.sql has proposed
+--   a table          a node, or 'leave it'      take that node's rows, or leave the difference
 --
 -- A term allows one `kind` of change (insert, update or delete) to a table on a node, using the rows of a source node.
 -- It identifies the row by its `key`, and also by the `xid` of the version to be replaced, unless applications keep
@@ -13,7 +13,7 @@
 -- type it. Such a choice `is_open_ended`: its terms have no key, so they cover any row, but no other kind of change,
 -- table, node or source.
 --
--- Defines `offer_choices` and `take_answers`.
+-- Defines `offer_choices` and `take_decisions`.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE choices (subject text COLLATE "C", answer text, is_open_ended boolean, is_blocking boolean,
   counts jsonb DEFAULT '[]', id text);
@@ -24,14 +24,15 @@ CREATE TEMP TABLE terms (subject text COLLATE "C", answer text, node text, name 
 -- --approve ID. `members` has the IDs of the per-table choices that it stands for.
 CREATE TEMP TABLE joint_choices (answer text, id text, members text[]);
 
--- Lists the row changes that each node would need if the operator chose the node `source` as the right one. While
--- applications keep writing a row, the row cannot be replaced, and its delta-apply values cannot be copied.
+-- Lists the row changes that each node would need if the operator chose the rows of the node `source`.
+-- `is_possible` is false if applications keep writing the row that would be replaced, or a row with delta-apply
+-- columns.
 CREATE TEMP VIEW alternatives AS
 SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR has_deltas AS keeps_changing,
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
 FROM unexplained JOIN tables USING (name)
 JOIN states AS own USING (name, key) JOIN states AS source USING (name, key),
-  pg_temp.follow(own, source) AS change;
+  pg_temp.derive_change(own, source) AS change;
 
 CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total numeric) RETURNS jsonb LANGUAGE sql
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
@@ -49,9 +50,9 @@ BEGIN
   RETURN left(hash, 8);
 END $$;
 
--- Offers all proposed row changes to the operator as one choice. For missed commits, the approval is not limited to
--- the rows found so far. A node that lacks a row discards every later transaction that updates it, so more rows go
--- missing until the repair. For a newly copied node that already accepts clients, the approval lists each row.
+-- Offers all proposed row changes to the operator as one choice. For missed commits, the approval also covers rows
+-- that go missing before the repair runs, because a node that lacks a row discards every later transaction that
+-- updates it. For a newly copied node that already accepts clients, the approval covers only the rows found so far.
 CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms
   SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
@@ -65,7 +66,8 @@ CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
 -- missed no commits approves updates to any row.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
-  SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits), is_blocking
+  SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits),
+    is_blocking
   FROM questions, (
     SELECT node FROM nodes, request WHERE copy_of IS NULL OR node = source UNION ALL SELECT 'leave it') AS offered (answer)
   WHERE rows > 0 OR offered.answer = 'leave it';
@@ -88,8 +90,8 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms SELECT subject, answer, node, subject, answer, 'update' FROM choices JOIN nodes ON node <> answer
   WHERE is_open_ended AND answer IN (SELECT node FROM nodes);
 
-  -- Leaving a table as it is changes no row, so that approval lists no keys. It stores a summary of the current
-  -- difference instead, so that it does not also accept a different one later.
+  -- The choice to leave a table as it is has no row changes to list. Store a hash of the differing keys instead, so
+  -- that approving this choice does not also accept other differences that appear later.
   INSERT INTO terms (subject, answer, key)
   SELECT subject, choices.answer,
     CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
@@ -99,9 +101,9 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
     FROM unexplained JOIN states USING (name, key) WHERE NOT is_busy GROUP BY 1) AS differing USING (name)
   WHERE choices.answer = 'leave it' $$;
 
--- Builds the choices that the operator can approve, and hashes each into its --approve ID. Some choices do not list
--- their rows, so the hash also covers which nodes may lack commits. If a choice concerns missed commits, the hash
--- covers which commits those are too.
+-- Builds the choices that the operator can approve, and hashes each into its --approve ID. The ID must change when
+-- the situation does, even for a choice that does not list its rows. So the hash also covers which nodes may lack
+-- commits and, for a choice about missed commits, which commits those are.
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.offer_first_choice();
   SELECT pg_temp.offer_table_choices();
@@ -138,13 +140,14 @@ SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM 
 ) AS given
 GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 
--- Saves the list of changes that the operator has approved, until this run of the script ends. A repair can take
--- several rounds, and the remaining changes get a new ID in each, which the operator should not have to approve
--- again. An approval that covers any row of a table is revoked if its source node turns out to lack commits.
--- --source-of-truth needs no ID, so it is evaluated again in each round.
+-- Saves the row changes that the operator has approved, until this run of the script ends. A repair can take
+-- several passes, and the remaining changes get a new ID in each pass, so without this list the operator would be
+-- asked again. An approval that covers any row of a table is revoked if its source node turns out to lack commits.
+-- Approvals by --source-of-truth are not kept, because each pass evaluates that option again.
 CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.approvals
-  WHERE run <> (SELECT run FROM request) OR id IS NULL OR key IS NULL AND source IN (SELECT node FROM missed_commits);
+  WHERE run <> (SELECT run FROM request) OR id IS NULL
+    OR key IS NULL AND source IN (SELECT node FROM missed_commits);
   INSERT INTO plan_comparison.approvals
   SELECT run, id, subject, answer, node, name, terms.source, kind, key, xid, copies
   FROM request, taken LEFT JOIN terms USING (subject, answer)
@@ -154,7 +157,7 @@ CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   ANALYZE plan_comparison.approvals $$;
 
 -- Records the operator's decision on each table whose rows differ, and adds the resulting row changes to the plan.
-CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.take_decisions() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.record_approvals();
   UPDATE questions SET answer = approved.answer FROM (
     SELECT subject, answer FROM plan_comparison.approvals JOIN choices USING (subject, answer) WHERE answer <> 'leave it'
@@ -174,10 +177,10 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
     UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
   DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
 
-  -- Ask the operator to pause the writes to a table whose differing rows keep changing. That is needed if a node
-  -- has been chosen as the right one, or if a newly copied node cannot accept clients until those rows are
-  -- verified. Normally the other changes are applied first, because they may make the pause unnecessary. A table
-  -- with delta-apply columns (for which Spock replicates the amount added, as for a balance) does not wait.
+  -- Request a pause of the writes to a table whose differing rows keep changing, if the operator has chosen a
+  -- node's rows for it, or if a newly copied node is waiting for those rows to be verified. Other planned changes
+  -- are applied first, because they may make the pause unnecessary. For a table with delta-apply columns, such as
+  -- balances, the pause is requested at once.
   UPDATE questions AS q SET needs_pause = true FROM tables
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'

@@ -31,9 +31,9 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   FROM readings JOIN tables USING (name), nodes WHERE NOT has_key GROUP BY 1, 2, 3, 4;
   ANALYZE states (name, key, node, has_key, origin, at) $$;
 
--- Returns the change that makes a node's version of a key equal to the source's, or nothing if they are equal.
--- `xid` is the transaction that wrote the old row.
-CREATE FUNCTION pg_temp.follow(own states, source states)
+-- Returns the insert, update or delete that makes a node's version of a row (`own`) equal to the source node's, or
+-- nothing if they are equal. `xid` is the transaction that wrote the old row.
+CREATE FUNCTION pg_temp.derive_change(own states, source states)
 RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE sql STABLE AS $$
   SELECT CASE WHEN own.has_key OR own.copies > source.copies THEN own.row_json END,
     CASE WHEN own.has_key OR own.copies < source.copies THEN source.row_json END,
@@ -56,9 +56,9 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   UNION ALL SELECT name, key, node, at, NULL, -1, 'discarded since the loss' FROM discarded_deletes
   UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
-  -- A replicated delete can arrive before the repair inserts its row. It then has no effect, and the row stays.
-  -- That is the only explanation if the table replicates every way in which a key can disappear. Otherwise the row
-  -- may be meant to stay on this node. find-unapproved.sql recognizes this case by the text of its reason.
+  -- Rows that this repair has inserted, but that the application has deleted meanwhile: the replicated delete
+  -- arrived before the insert, and had no effect. This is certain only if the table replicates every delete, update
+  -- and truncate. Otherwise the row may be meant to stay. find-unapproved.sql matches the text of this reason.
   UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair'
   FROM states JOIN plan_comparison.inserts USING (node, name, key, xid) JOIN tables USING (name)
   WHERE is_strict AND has_updates AND has_truncates
@@ -67,9 +67,9 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
   ANALYZE missed_writes $$;
 
--- Lists the tables for which no repair is proposed, so that the operator decides on each separately. A table whose
--- repair a node has rejected is listed only after a second rejection, because the first may be due to a concurrent
--- write.
+-- Lists the tables that are left out of the proposed repair, with the reason. The operator decides on each
+-- separately. A table whose repair a node has rejected is listed only after a second rejection, because a
+-- concurrent write may have caused the first.
 CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
 
 CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
@@ -82,10 +82,10 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   ) AS reasons (name, reason)
   GROUP BY name $$;
 
--- Proposes to repair a row from the node that has missed no commits. The writes that the lagging node has missed
--- must explain the difference, and that node must have no later version of its own. Proposes nothing if
--- --source-of-truth names a different node.
-CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
+-- Proposes to copy a row from the node that has missed no commits to a node that lags. It does so only if the
+-- lagging node's missed writes explain the difference, and that node has not written the row since. Proposes
+-- nothing if --source-of-truth names a different node.
+CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, name, key, change.*, reason, source.node
   FROM (
@@ -93,7 +93,7 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
       (array_agg(reason ORDER BY at DESC))[1] AS reason
     FROM missed_writes GROUP BY 1, 2, 3, 4) AS missed
   JOIN states AS own USING (name, key, node) JOIN states AS source USING (name, key),
-    pg_temp.follow(own, source) AS change
+    pg_temp.derive_change(own, source) AS change
   WHERE source.node = (TABLE complete_node) AND own.copy_of IS NULL AND name NOT IN (SELECT name FROM withheld)
     AND (SELECT request.source FROM request) IN ('', source.node)
     AND CASE WHEN own.has_key THEN source.hash IS NOT DISTINCT FROM missed.hash
@@ -103,14 +103,14 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
 
 -- Proposes to make each differing row on a newly copied node equal to the row on its source node. A row that a
 -- client has written on the copy is kept. So is a row that the source lacks in a table whose deletes stay local:
--- the source may have purged it, and the copy may be the last node that has it. If the copy already accepts clients
--- and --source-of-truth names another node than its source, nothing is proposed, and that option decides.
-CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
+-- the source may have purged it, and the copy may be the last node that has it. Proposes nothing if the copy
+-- already accepts clients and --source-of-truth names a node other than its source node.
+CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node
   FROM states AS own
   JOIN states AS source ON (source.name, source.key, source.node) = (own.name, own.key, own.copy_of),
-    pg_temp.follow(own, source) AS change
+    pg_temp.derive_change(own, source) AS change
   WHERE own.is_unmoved AND (source.is_unmoved OR own.hash IS NULL AND source.is_still_there) AND NOT EXISTS (
     SELECT FROM readings JOIN nodes USING (node)
     WHERE (name, key, node, origin) = (own.name, own.key, own.node, id))
@@ -122,6 +122,6 @@ CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.collect_states();
   SELECT pg_temp.list_missed_writes();
   SELECT pg_temp.withhold_tables();
-  SELECT pg_temp.prove_missed_writes();
-  SELECT pg_temp.prove_copies();
+  SELECT pg_temp.propose_missed_writes();
+  SELECT pg_temp.propose_changes_to_copies();
   ANALYZE plan_comparison.changes (name, key) $$;

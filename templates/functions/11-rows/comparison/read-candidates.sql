@@ -1,8 +1,8 @@
--- A key that differed during the scan, a "candidate", may only have had a change that was still replicating. So every
--- node's version of each candidate is read twice: in one snapshot of the node, which contains only whole commits, and
--- again after all nodes have caught up. A change that was merely in flight has arrived by the second reading.
+-- The table scan finds the keys whose rows seem to differ between nodes (the "candidates"). Some differ only because a
+-- change was still replicating. So each node's version of those rows is read twice: in a snapshot, which contains only
+-- whole commits, and again after all nodes have caught up, when any such change has arrived.
 --
--- Defines `read_candidates`, which stores both in `readings`.
+-- Defines `read_candidates`, which stores both versions in `readings`.
 -- Writes: temporary tables
 CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz, wall_time timestamptz);
 CREATE TEMP TABLE discards (node text, origin oid, at timestamptz);
@@ -11,8 +11,9 @@ CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, 
   xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
 CREATE INDEX ON readings (name);
 
--- Opens a snapshot on each node, and records its time as that node's cutoff. The time is taken from a commit
--- instead of the system clock, because pgEdge's commit timestamps follow the fastest clock of all nodes.
+-- Opens a snapshot on each node, and saves its time in `cutoffs`, so that later commits can be ignored. The time is
+-- taken from a commit instead of the system clock, because pgEdge's commit timestamps follow the fastest clock of
+-- all nodes.
 CREATE FUNCTION pg_temp.take_snapshots() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_temp.open_connection(node || ' snapshot', nodes) FROM nodes;
@@ -33,7 +34,7 @@ RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
 -- Returns the time of the first commit that any node has missed, or null. That includes a commit that Spock
 -- discarded during this incident only because its connection broke.
-CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.find_first_missed_commit() RETURNS timestamptz LANGUAGE sql AS $$
   SELECT least(
     (SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'),
     (SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
@@ -42,13 +43,13 @@ CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
       pg_temp.query(node, format('SELECT pg_temp.find_first_interruption(%L)', recent_from)) AS (at timestamptz)
       WHERE NOT is_accepting)) $$;
 
--- Reads Spock's log of discarded transactions. A node that lacks a row discards every transaction that updates that
--- row. So transactions discarded since the first missed commit count as missed too, and older ones do not. Keys
--- that were discarded since this comparison began are always checked again, because the table scan may already have
--- passed them.
+-- Reads Spock's log of discarded transactions, and adds their keys to those that are compared. A node that lacks a
+-- row discards every transaction that updates that row. So transactions discarded since the first missed commit
+-- count as missed too, and older ones do not. Keys discarded since this comparison began are always added, because
+-- the table scan may already have passed them.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  since timestamptz := pg_temp.find_first_miss();
+  since timestamptz := pg_temp.find_first_missed_commit();
   condition text := format('greatest(at, discarded_at) >= %L', since);
   place record;
 BEGIN
@@ -72,7 +73,7 @@ BEGIN
     UPDATE plan_comparison.scans SET is_done = false
     WHERE name = (SELECT name FROM tables WHERE name = place.name AND NOT has_key);
     CONTINUE WHEN NOT EXISTS (SELECT FROM scans WHERE name = place.name AND has_key);
-    PERFORM pg_temp.turn_to(place.name);
+    PERFORM pg_temp.set_current_table(place.name);
     WITH keys AS (
         SELECT * FROM pg_temp.query(place.node, format('SELECT key, origin, at, copies FROM pg_temp.list_discarded_keys(%L, %L)',
           place.name, place.start)) AS (key text, origin oid, at timestamptz, copies int)
@@ -117,17 +118,17 @@ CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql A
   DELETE FROM readings WHERE name = wanted AND key IN (TABLE equal) $$;
 
 -- Reads every node's version of the rows that seemed to differ, before and after replication has caught up. In a
--- table without a key, rows are never updated. So they are read only once, and counted up to the same commit time
--- on every node.
+-- table without a key, rows are never updated. So its rows are read only once, and every node counts only those
+-- committed before the same point in time.
 CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN
-  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.set_current_table(NULL);
   PERFORM pg_temp.take_snapshots();
   PERFORM pg_temp.catch_up();
   PERFORM pg_temp.read_discards();
   FOR scan IN SELECT * FROM scans WHERE has_key AND name IN (SELECT name FROM plan_comparison.candidates) LOOP
-    PERFORM pg_temp.turn_to(scan.name);
+    PERFORM pg_temp.set_current_table(scan.name);
     PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
     PERFORM pg_temp.drop_equal_keys(scan.name) WHERE NOT scan.has_deltas; -- see watch_busy_rows
     PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
@@ -138,13 +139,13 @@ BEGIN
     SELECT * FROM scans
     WHERE NOT has_key AND (NOT is_done OR name IN (SELECT DISTINCT name FROM plan_comparison.candidates))
   LOOP
-    PERFORM pg_temp.turn_to(scan.name);
+    PERFORM pg_temp.set_current_table(scan.name);
     DELETE FROM plan_comparison.candidates WHERE name = scan.name;
     PERFORM pg_temp.compare_range(scan.name, '{}', scan.size);
     PERFORM pg_temp.read_table(scan.name, nodes, node, false) FROM nodes
     WHERE EXISTS (SELECT FROM plan_comparison.candidates WHERE name = scan.name);
     UPDATE plan_comparison.scans SET is_done = true WHERE name = scan.name;
   END LOOP;
-  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.set_current_table(NULL);
   ANALYZE readings (name, node, is_later, key, origin, at, stored_key), discards;
 END $$;

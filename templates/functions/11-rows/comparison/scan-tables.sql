@@ -6,8 +6,8 @@ CREATE TEMP VIEW scans AS
 SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest, tables.has_deltas
 FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
 
--- Chooses the tables to compare. If one of them no longer exists, it may have been renamed, so all are
--- compared.
+-- Chooses the tables to compare: those that missed or discarded commits have written, or all tables if that is not
+-- known. If a chosen table no longer exists, it may have been renamed, so all tables are compared.
 CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.scans (name)
   SELECT name FROM plan_comparison.evidence WHERE name IS NOT NULL
@@ -36,7 +36,7 @@ BEGIN
   SELECT array_agg(DISTINCT bucket) INTO differing FROM (
     SELECT bucket FROM nodes, pg_temp.receive(node) AS (bucket bigint, sum bigint)
     GROUP BY bucket, sum HAVING count(*) < (SELECT count(*) FROM nodes)) AS sums;
-  PERFORM FROM nodes, pg_temp.receive(node) AS (bucket bigint, sum bigint); -- the end of the results
+  PERFORM FROM nodes, pg_temp.receive(node) AS (bucket bigint, sum bigint); -- dblink needs a final, empty read
   IF differing IS NULL THEN RETURN; END IF;
 
   INSERT INTO plan_comparison.candidates
@@ -54,7 +54,7 @@ END $$;
 CREATE TEMP TABLE table_numbers AS SELECT name, row_number() OVER () AS number FROM tables;
 CREATE UNIQUE INDEX ON table_numbers (name);
 CREATE TEMP SEQUENCE current_table MINVALUE 0;
-CREATE FUNCTION pg_temp.turn_to(wanted text) RETURNS bigint LANGUAGE sql
+CREATE FUNCTION pg_temp.set_current_table(wanted text) RETURNS bigint LANGUAGE sql
 RETURN setval('current_table', coalesce((SELECT number FROM table_numbers WHERE name = wanted), 0));
 
 -- Compares tables until about the `deadline`, and returns whether every table with a key has been scanned.
@@ -62,7 +62,7 @@ CREATE FUNCTION pg_temp.scan_tables(deadline timestamptz) RETURNS boolean LANGUA
 DECLARE scan scans; started timestamptz; next text;
 BEGIN
   FOR scan IN SELECT * FROM scans WHERE has_key AND NOT is_done ORDER BY size, name LOOP
-    PERFORM pg_temp.turn_to(scan.name);
+    PERFORM pg_temp.set_current_table(scan.name);
     WHILE NOT scan.is_done AND scan.failures < 3 LOOP
       started := clock_timestamp();
       SELECT key INTO next FROM pg_temp.query(scan.largest, format(

@@ -1,11 +1,11 @@
 -- Starts a comparison: finds out which commits the nodes have missed, and which tables those commits touched. If a
--- comparison with the same request was left unfinished less than a day ago, it is resumed instead. The state of a
+-- comparison with the same input was left unfinished less than a day ago, it is resumed instead. The state of a
 -- comparison is kept in these tables, in the database `postgres`:
---   scans        the tables to compare, how far each has got, and why a node has rejected its changes
+--   scans        the tables to compare, the progress in each, and why a node has rejected a table's repair
 --   candidates   the keys whose rows seemed to differ
 --   evidence     what the missed commits have done: see read-wal.sql
---   approvals    the terms that the operator has approved for one run of the script: see offer-choices.sql
---   changes      the latest plan, with the `subject` of the choice that each change belongs to
+--   approvals    the row changes that the operator has approved for one run of the script: see offer-choices.sql
+--   changes      the planned row changes. Each one's `subject` says which of the operator's choices it belongs to
 --   inserts      the rows that a repair has inserted, each with its transaction
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
 CREATE TEMP VIEW subject AS
@@ -36,8 +36,8 @@ BEGIN
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 
--- Reads from the WAL of the node `holder` what a set of commits has changed. `call` is a function call that selects
--- those commits, by filling the table `commits` on that node. A node's own commits have `origin_id` 0.
+-- Reads the WAL of the node `holder` to find out what certain commits have changed. `call` is the SQL function call
+-- that selects those commits, into the table `commits` on that node. `origin_id` is 0 for the node's own commits.
 CREATE FUNCTION pg_temp.examine(holder text, origin_id oid, call text)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
   SELECT pg_temp.execute(holder, 'TRUNCATE commits, records');

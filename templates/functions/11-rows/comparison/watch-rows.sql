@@ -20,23 +20,23 @@ BEGIN
   PERFORM pg_temp.send(c, 'SELECT pg_current_snapshot()') FROM unnest(connections) AS c;
   SELECT jsonb_object_agg(c, snapshot) INTO snapshots
   FROM unnest(connections) AS c, pg_temp.receive(c) AS (snapshot text);
-  PERFORM FROM unnest(connections) AS c, pg_temp.receive(c) AS (snapshot text); -- the end of the results
+  PERFORM FROM unnest(connections) AS c, pg_temp.receive(c) AS (snapshot text); -- dblink needs a final, empty read
   FOR wanted, connection IN SELECT DISTINCT name, unnest(connections) FROM watched LOOP
-    PERFORM pg_temp.turn_to(wanted);
+    PERFORM pg_temp.set_current_table(wanted);
     PERFORM pg_temp.stage_keys(connection, 'watched', wanted);
     INSERT INTO samples SELECT wanted, * FROM pg_temp.query(connection, format(
       'SELECT key, hash, at FROM pg_temp.read_versions(%L, false)', wanted)) AS (key text, hash bigint, at timestamptz);
     PERFORM pg_temp.perform(connection, format('pg_temp.require_same_storage(%L)', wanted));
   END LOOP;
-  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.set_current_table(NULL);
   PERFORM pg_temp.execute(c, 'ROLLBACK') FROM unnest(connections) AS c;
   PERFORM pg_temp.catch_up();
   RETURN coalesce(min(at), 'infinity') FROM unnest(connections) AS c,
     pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen(%L)', snapshots->>c)) AS (at timestamptz);
 END $$;
 
--- Lists the keys that every node has overwritten since the first reading. If updates replicate the whole row,
--- any earlier difference in such a row is gone.
+-- Lists the keys of the rows that have been overwritten on every node since they were first seen to differ. If
+-- updates replicate the whole row, any earlier difference in such a row is gone.
 CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key text) LANGUAGE sql AS $$
   SELECT name, key FROM readings JOIN tables USING (name) WHERE has_whole_updates GROUP BY name, key
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)

@@ -1,6 +1,6 @@
 -- Defines `check_references`, which fails if this transaction's changes to a table have broken a foreign key. A repair
--- runs in the replica role, in which Postgres does not check foreign keys. Enabling Postgres's own checks would also
--- cascade the changes to other tables. Each of the two tables is read with the privileges of its owner.
+-- runs in the replica role, in which Postgres does not check foreign keys. Enabling those checks would also cascade the
+-- changes to other tables. The parent and the child table are each read with the privileges of their owner.
 -- Writes: temporary tables
 
 -- Lists the foreign keys from and to a table. `child_match` and `parent_match` are SQL conditions that test whether

@@ -3,11 +3,12 @@
 --   shape       what has to be the same on all nodes to compare the table
 --   key_text    the row's key as an array of text. Without a key, it is the row's hash
 --   hash        a hash of the columns that replication keeps equal
---   scan_hash   the same, but a recently written delta-apply row never matches, because it may be equal by chance
+--   scan_hash   like `hash`, but differs between nodes for a recently written row with delta-apply columns, so that
+--               such a row is examined again: its values may be equal only by chance
 --   is_shared   whether the row is replicated: it passes the row filter, or came from another node
 --   key_match   whether the row has the staged key. Operators are named with their schema, so that no other can match
 -- A table `has_deltas` if it has delta-apply columns. It `has_whole_updates` if a replicated update replaces the entire
--- row. A `caveat` says why no repair of the table is proposed, so that the operator has to choose one.
+-- row. A `caveat` says why the script proposes no repair for the table, and leaves the choice to the operator.
 -- Writes: temporary tables
 CREATE TEMP TABLE members AS
 SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,

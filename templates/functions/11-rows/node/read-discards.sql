@@ -1,4 +1,5 @@
--- Defines how a node reads Spock's log of the transactions that it has discarded, for example for lack of a row.
+-- Defines functions that read Spock's log of the transactions that this node has discarded, for example because a row
+-- to be updated was missing.
 -- Writes: temporary tables
 CREATE TEMP VIEW discards AS
 SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS discarded_at,
@@ -7,9 +8,9 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
   remote_old_tup, remote_new_tup
 FROM spock.exception_log;
 
--- Returns when Spock first discarded a valid transaction because its connection broke, which Spock mistakes for
--- a failure. Such a transaction is recognized in spock.exception_log because all of its entries blame another
--- statement, and none has an error of its own.
+-- Returns when Spock first discarded a valid transaction. Spock does that if its connection breaks while it is
+-- applying the transaction. In spock.exception_log, all entries of such a transaction blame another statement, and
+-- none has an error of its own.
 CREATE FUNCTION pg_temp.find_first_interruption(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
   HAVING min(retry_errored_at) > since

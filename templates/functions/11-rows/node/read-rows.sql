@@ -1,5 +1,5 @@
--- Defines how a node reads an application's table. `bounds` limits a read to the keys after its first element, up to
--- and including its second. A null element means no limit.
+-- Defines the functions that read an application's table on a node. `bounds` is a pair of keys, {after, up to and
+-- including}, that limits a read. A null element means no limit.
 -- Writes: temporary functions
 CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
 CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
@@ -34,8 +34,8 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
 END $$;
 
--- Builds the SQL that selects a range of keys. A row comparison uses one operator for all columns, so if the
--- key has a type from an extension, the range uses only the key's first column.
+-- Builds the SQL that selects a range of keys. SQL's (a, b) > (x, y) uses one operator name for all columns. So if
+-- a key column has a type from an extension, the range uses only the key's first column.
 CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
 RETURN format('ONLY %s AS t WHERE ', t.name) || (
   SELECT coalesce(string_agg(condition, ' AND '), 'true')
@@ -46,16 +46,17 @@ RETURN format('ONLY %s AS t WHERE ', t.name) || (
     FROM columns WHERE id = t.id AND (place = 0 OR place > 0 AND t.has_plain_key)) AS range (condition)
   WHERE bound IS NOT NULL);
 
--- Rows without a key can only be counted, so all nodes must count up to the same point. `cutoffs` has that
--- commit time for each origin, by the origin's own clock.
+-- Rows without a key are compared by counting them, so all nodes must count the same commits. For each origin node,
+-- `cutoffs` has the last commit time to count, by that node's own clock.
 CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);
-CREATE FUNCTION pg_temp.is_counted(t tables) RETURNS text LANGUAGE sql
+CREATE FUNCTION pg_temp.build_cutoff_condition(t tables) RETURNS text LANGUAGE sql
 RETURN CASE WHEN t.has_key THEN 'true' ELSE (
   SELECT format($$CASE WHEN pg_xact_commit_timestamp(t.xmin) > %L THEN pg_xact_commit_timestamp(t.xmin)
     <= CASE (pg_xact_commit_timestamp_origin(t.xmin)).roident %s ELSE 'infinity' END ELSE true END$$,
     min(at), string_agg(format('WHEN %s THEN %L::timestamptz', origin, at), ' ')) FROM cutoffs) END;
 
--- Returns the key that lies this many rows after the given key, or null at the end of the table.
+-- Finds the end of the next range of keys to compare. Returns the key that lies `rows` rows after the given key, or
+-- null at the end of the table.
 CREATE FUNCTION pg_temp.find_bound(name text, after text, rows int) RETURNS text LANGUAGE sql AS $$
   SELECT key FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
@@ -69,7 +70,7 @@ CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETUR
     'SELECT mod(%1$s, %2$s)::text, mod(sum(hash), 9223372036854775807)::bigint
     FROM (SELECT %s AS key_hash, %s AS hash FROM %s AND %s AND %s OFFSET 0) AS hashes GROUP BY mod(%1$s, %2$s)',
     CASE WHEN t.has_key THEN 'key_hash' ELSE 'hash' END, buckets, coalesce(t.key_hash, '0'), t.scan_hash,
-    pg_temp.select_range(t, bounds), t.is_shared, pg_temp.is_counted(t))) AS sums $$;
+    pg_temp.select_range(t, bounds), t.is_shared, pg_temp.build_cutoff_condition(t))) AS sums $$;
 
 -- Returns the key and hash of each row in the `wanted` buckets, the groups of rows whose checksums differ between
 -- nodes. For a table without a key, returns each row hash with the number of rows that have it.
@@ -78,7 +79,7 @@ LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, %s FROM %s AND %s AND %s AND mod(%s, %s) = ANY (%L::bigint[]) %s',
     t.key_text, CASE WHEN t.has_key THEN t.scan_hash ELSE 'count(*)' END, pg_temp.select_range(t, bounds), t.is_shared,
-    pg_temp.is_counted(t), coalesce(t.key_hash, t.hash), buckets, wanted,
+    pg_temp.build_cutoff_condition(t), coalesce(t.key_hash, t.hash), buckets, wanted,
     CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
 
 -- Reads this node's version of the rows whose keys are in the temporary table `staged`. In a table without a key,
@@ -96,10 +97,11 @@ CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS S
         FROM ONLY %4$s AS t WHERE %2$s AND %6$s AND %1$s IN (SELECT key[1]::bigint FROM pg_temp.staged)
         GROUP BY 1, 2) AS found, pg_xact_commit_timestamp_origin(xid) $sql$ END,
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
-    pg_temp.match_key(t), pg_temp.is_counted(t))) AS versions $$;
+    pg_temp.match_key(t), pg_temp.build_cutoff_condition(t))) AS versions $$;
 
--- Returns the timestamp of the earliest commit that was invisible to a snapshot. Spock reuses an older timestamp
--- when it saves its progress, so a timestamp counts only if the first transaction that has it was invisible.
+-- Returns the timestamp of the earliest commit that a snapshot could not see. Spock's own bookkeeping transactions
+-- reuse the timestamp of an earlier commit. So a timestamp counts only if the snapshot could not see the first
+-- transaction that has it.
 CREATE FUNCTION pg_temp.find_earliest_unseen(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT timestamp FROM (
       SELECT generate_series(greatest(pg_snapshot_xmax(snapshot)::text::bigint - 10000, 3),

@@ -4,8 +4,9 @@
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- Lists the subtransactions in which Spock has applied a change to a delta-apply column of a row that was newer
--- than the change. Each has the origin and commit time of that row, instead of those of its own transaction.
+-- Lists the subtransactions in which Spock has added an incoming amount to a delta-apply column of a newer local
+-- row. They need special treatment, because they carry the origin and commit time of that row, instead of those of
+-- their parent transaction.
 CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
 -- Fills the table `commits` with the transactions that the node `origin` committed between two times. Returns false
@@ -74,8 +75,8 @@ BEGIN
   RETURN false;
 END $$;
 
--- The record of a delete, or of an update that changes the key, ends with the old key. pg_walinspect does not show
--- that part, so it is read from the file, without the headers of the pages that the record crosses.
+-- Returns the old key from the WAL record of a delete, or of an update that changes the key. The key is at the end
+-- of the record, which pg_walinspect does not show. So it is read from the WAL file, skipping the page headers.
 CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
   SELECT substr(string_agg(pg_read_binary_file(path, (low - first)::bigint, (high - low)::bigint),
       '' ORDER BY page), r.record_length - length + 1, length)
@@ -102,7 +103,7 @@ BEGIN
       FROM records AS r, string_to_array(substring(block_ref FROM 'rel ([0-9/]+)'), '/') AS place
       WHERE record_type ~ 'INSERT|UPDATE|DELETE' AND xid NOT IN (TABLE merges)
         AND place[2]::oid = (SELECT oid FROM pg_database WHERE datname = current_database())),
-    -- A node's own commits may include deletes that are not replicated, such as those in Spock's repair mode.
+    -- Keep only the deletes that replicate. A node's own commits may include others, such as those in repair mode.
     deletes AS (
       SELECT t, (r).at, pg_temp.read_old_key(r) AS tuple FROM changes JOIN tables AS t ON id = relation
       WHERE (r).main_data_length > CASE (r).record_type WHEN 'DELETE' THEN 8 ELSE 14 END AND (r).record_type !~ 'INSERT'

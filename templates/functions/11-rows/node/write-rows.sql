@@ -14,7 +14,7 @@ BEGIN
   CREATE TABLE IF NOT EXISTS plan_recovery.changes (repair text, xid xid8, at timestamptz, table_name text,
     key text[], old_row jsonb, new_row jsonb, is_undone boolean);
   REVOKE ALL ON SCHEMA plan_recovery FROM PUBLIC;
-  -- In a deadlock, the repair has to give up before Postgres aborts the application's transaction.
+  -- In a deadlock, the repair must time out before Postgres aborts the application's transaction.
   PERFORM set_config('lock_timeout', greatest(setting::int / 10, 1)::text, true)
   FROM pg_settings WHERE name = 'deadlock_timeout';
 END $$;
@@ -52,8 +52,9 @@ CREATE FUNCTION pg_temp.delete_rows(repair text, t tables) RETURNS void LANGUAGE
     t.name, pg_temp.match_old_row(t), t.whole_json, t.key_text))
   WHERE EXISTS (SELECT FROM staged WHERE new_row IS NULL) $$;
 
--- UPDATE cannot swap the values of a unique column, or set an identity column. Such rows are deleted and inserted
--- again, under a lock, so that no other writer finds them missing. The sort makes all deletes come first.
+-- Applies a table's planned updates. UPDATE cannot swap the values of a unique column, or set an identity column.
+-- If it fails for that reason, the rows are deleted and inserted again, under a table lock, so that no other writer
+-- finds them missing. The ORDER BY forces all deletes to finish before the first insert.
 CREATE FUNCTION pg_temp.update_rows(repair text, t tables) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   sample jsonb := new_row FROM staged WHERE old_row IS NOT NULL AND new_row IS NOT NULL LIMIT 1;
@@ -85,7 +86,7 @@ CREATE FUNCTION pg_temp.insert_rows(repair text, t tables) RETURNS void LANGUAGE
     t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.match_key(t) ELSE 'false' END, t.key_text, t.row_json))
   FROM (SELECT new_row FROM staged WHERE old_row IS NULL LIMIT 1) AS sample, pg_temp.list_columns(t, new_row) $$;
 
--- Fails before the repair fills Postgres's shared lock table, which would make the applications' statements
+-- Fails if Postgres's shared lock table is nearly full. If the repair filled it, applications' statements would
 -- fail.
 CREATE FUNCTION pg_temp.require_free_locks() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -113,7 +114,7 @@ BEGIN
   IF enable IS NOT NULL THEN EXECUTE format('ALTER TABLE ONLY %s %s', t.name, enable); END IF;
 END $$;
 
--- Reverses a repair's transactions, the last one first. The reversal is recorded too.
+-- Undoes a repair's transactions, the last one first. The undo is logged in plan_recovery.changes like a repair.
 CREATE FUNCTION pg_temp.undo_repair(undone text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE part record; missing text;
 BEGIN
@@ -134,5 +135,5 @@ BEGIN
   UPDATE plan_recovery.changes SET is_undone = true WHERE repair = undone;
 END $$;
 
--- Application rows get the durability that the user has configured.
+-- Restore the configured synchronous_commit, so that repaired rows are as durable as the application's own writes.
 SET synchronous_commit TO DEFAULT;

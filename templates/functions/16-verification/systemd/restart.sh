@@ -1,5 +1,6 @@
-# Restarts this host's Control Plane. It is killed, because a graceful stop refuses connections for nearly as long as
-# Patroni retries them. systemd then starts it again by itself, even if this script is interrupted.
+# Restarts this host's Control Plane. It is killed instead of stopped, because during a graceful stop etcd refuses
+# connections for almost as long as Patroni keeps retrying. systemd then starts it again by itself, even if this script
+# is interrupted.
 restart_own_control_plane() {
   require_healthy_voters
   # Change: systemctl kill --signal=KILL ${SERVICE} (etcd is crash-safe)
