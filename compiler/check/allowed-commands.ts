@@ -7,8 +7,8 @@ export const scratch = '<scratch>';
 
 /** These write only to their standard output, or change nothing but the shell and its own processes. */
 const harmlessCommands = new Set(
-  `: break cd compgen continue declare echo exit export false jobs kill local mapfile printf read readonly return set shift
-  shopt test trap true type ulimit umask unset wait
+  `: break cd compgen continue declare echo exit export false jobs local mapfile printf read readonly return set shift
+  shopt test true type ulimit umask unset wait
   base64 cat cut du getent grep head jq od paste readlink realpath sha256sum sleep stat tail tr uname wc`.split(
     /\s+/u,
   ),
@@ -25,7 +25,9 @@ const harmlessUses = [
   /^etcdutl snapshot status /u,
   // What a transaction does is not in its arguments. The check has one, and sends it only to the etcd on its scratch copy.
   /^etcdctl --dial-timeout \S+ --command-timeout \S+ (get |txn -w json$)/u,
-  /^curl (?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|-F)))/u,
+  /^curl(?= )(?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|--json|-F|--form)))/u,
+  // The processes are those that the script has started, so their IDs are never literal.
+  /^kill( -(\w+|-))?( -?\?)+$/u,
   /^bash -c <\/dev\/tcp\/\S+ \S+ \S+$/u,
   /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 \?)$/u,
   /^(jq|openssl|tar|\S*\?) (--)?version$/u,

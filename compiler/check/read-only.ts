@@ -53,9 +53,14 @@ export function findPossibleChanges(script: string): readonly string[] {
     // Exit hooks are functions of the script, which are judged below.
     if (name === undefined || (caller === 'clean_up' && name === unknown)) return;
     if (functions.has(name)) call(name, rest);
+    else if (name === 'trap') judgeTrap(caller, rest[0] ?? '');
     else if (name === 'command') judgeProgram(caller, rest);
     else if (name === 'timeout' && rest[0] === '-k') judgeProgram(caller, rest.slice(3));
     else judgeProgram(caller, words);
+  }
+
+  function judgeTrap(caller: string, action: string): void {
+    if (action !== '-') visit(caller, flatten(parseOutline(action)), []);
   }
 
   function judgeProgram(caller: string, words: Words): void {

@@ -49,6 +49,7 @@ export function loadTemplates() {
     /** The jq programs of triage.sh. */
     evidence: [
       'functions/06-quorum/quorum-rule',
+      'functions/06-quorum/split-brain-rule',
       'triage/facts',
       'triage/verdict',
       'triage/findings',

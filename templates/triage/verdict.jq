@@ -33,17 +33,22 @@ def may_run_on_other_ports:
 
 def servers_of($cluster_id): [.hosts[] | select(.etcd == "leader" and .clusterId == $cluster_id).id];
 
+# Lists each server that has a leader, with the servers that have a leader in another cluster as its `other_cluster`.
+# Only servers with a known cluster ID count, because a former server that is now a client host also has a working API.
+def serving_members:
+  [.hosts[] | select(.etcd == "leader" and .clusterId) | {id, state: "serving", clusterId, voters}] as $serving
+  | $serving | map(. as $own | .other_cluster = ($serving | find_other_cluster($own).serving));
+
 # In a split brain, lists the servers of the old cluster. The old cluster still lists the recovery host as a
 # voting member, whereas the restored cluster does not list the servers that have not rejoined.
 def old_cluster_hosts:
-  [.hosts[] | select(.etcd == "leader" and .clusterId)] as $serving
-  | [$serving[] | . as $own | select(any($serving[]; .clusterId != $own.clusterId and IN(.id; $own.voters[]?))).id]
+  serving_members as $serving | [$serving[] | select(.other_cluster - (.voters // []) != .other_cluster).id]
   | if length == ($serving | length) then [] else . end;
 
 def verdict_with_leader:
-  ([.hosts[] | select(.etcd == "leader").clusterId | values] | unique) as $clusters
+  (serving_members | map(.clusterId) | unique) as $clusters
   | (voter_lists[0] | length) as $voters
-  | if ($clusters | length) > 1 then
+  | if any(serving_members[]; .other_cluster != []) then
       ["split", "Split brain: \([$clusters[] as $id | servers_of($id) | join(", ")] | join(" and ")) run separate etcd clusters, each with a leader. "
         + (old_cluster_hosts | if . == [] then "Stop the old one now."
           else "The old cluster is on \(join(", ")): run bash recover.sh there now, or power them off." end)]

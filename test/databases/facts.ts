@@ -183,6 +183,7 @@ const verdict = describeObject({
   notes: [text, 'The repair notes that it covers.'],
   findings: [names, 'What is left to do.'],
   choices: [names, 'The IDs of the choices that it has left open.'],
+  undecided: [names, 'Each table whose differences need a decision, with the number of its rows that differ.'],
   remarks: [names, 'What was compared, and what is left on purpose.'],
   is_unfinished: [flag, 'The comparison has run out of time.'],
 });
@@ -278,7 +279,7 @@ const answer = describeObject({
 /** Each further input: a round of answers by instance, or why this host does not query the database at all. */
 export const holdAnswers = z.union([
   z.object({ is_out_of_reach: z.literal(true) }),
-  z.object({ old_cluster: text }),
+  z.object({ old_cluster: z.object({ serving: text, unknown: text }) }),
   byName(z.preprocess(omitComparisons, answer)),
 ]);
 

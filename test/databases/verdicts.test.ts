@@ -18,6 +18,11 @@ test.each(cases)('$name', async ({ name, why, facts }) => {
     ...actions.map((action: string) => `action: ${action}`),
   ];
   expect(why).toMatch(/\w/u);
+  // An acceptance identifies a finding by what it is about, so that rewording its text withdraws nothing.
+  for (const { rule, status, about } of findings) {
+    const isAcceptable = ['repair', 'at risk'].includes(status) && rule !== 'repair-note';
+    if (isAcceptable) expect(about, rule).toBeInstanceOf(Array);
+  }
   await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot(`${name}.txt`);
 });
 

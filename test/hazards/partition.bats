@@ -149,7 +149,8 @@ diverge() {
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 3 4 5'
 }
 
-@test "nothing is promoted while the old cluster is running, and fenced hosts are waited for afterwards" {
+# app:n1 is still held on host-1 when the other two servers boot, and form the old cluster again.
+start_old_cluster() {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   with_replica three-on-systemd host-2 host-1
   lose_quorum
@@ -160,12 +161,33 @@ diverge() {
   switch_on host-2
   switch_on host-3
   pass_time 30
+}
+
+@test "nothing is promoted while the old cluster is running, and fenced hosts are waited for afterwards" {
+  start_old_cluster
   recover host-1 --yes --promote app
   assert_line --partial 'app:n1 stays read-only, because the old cluster is running on host-2, host-3'
   refute_output --partial Promoting
   lose_hosts host-2 host-3
   recover host-1 --yes
   assert_line --partial 'app:n1 stays read-only until app-n1-host2 on host-2 is back'
+  assert_held
+  : >"${WORLD}/violations" # this test has started the second cluster itself
+}
+
+@test "an old cluster that answers slowly, or not at all, blocks a promotion too" {
+  start_old_cluster
+  fault 'curl *192.168.104.[23]:2379/health*' slow 3
+  fault 'curl *192.168.104.[23]:3000/*' slow 3
+  recover host-1 --status
+  assert_line --partial 'could not tell whether the old cluster is running on host-2, host-3'
+  recover host-1 --yes --promote app
+  assert_line --partial 'app:n1 stays read-only, because the old cluster may be running on host-2, host-3'
+  clear_faults
+  set_state host/host-2/mute yes
+  set_state host/host-3/mute yes
+  recover host-1 --yes --promote app
+  assert_line --partial 'app:n1 stays read-only, because the old cluster may be running on host-2, host-3'
   assert_held
   : >"${WORLD}/violations" # this test has started the second cluster itself
 }

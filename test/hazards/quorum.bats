@@ -244,6 +244,14 @@ assert_leader_found() {
   assert_not_ran 'M host-1 docker'
 }
 
+@test "phase 1 stops nothing if a fenced server returns, and this host's etcd is too slow to report its leader" {
+  build_world "${three}"
+  local slow_health='printf "%s\n" "curl *192.168.104.1:2379/health*" slow 3 1 >"${WORLD}/faults/9-1"'
+  fault 'etcdutl snapshot restore*' run "put host/host-2/power on; put host/host-2/cp intact; ${slow_health}" 1
+  fails 75 'a fenced server is listening at https://192.168.104.2:2380' "${prepare}" "${fenced[@]}"
+  assert_not_ran 'M host-1 docker'
+}
+
 @test "if the old cluster could run again, the advice covers the service that phase 1 has stopped" {
   world_after "${prepare}"
   set_control_plane host-2 stuck

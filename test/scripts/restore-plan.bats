@@ -200,3 +200,42 @@ edit_plan() {
   recovered host-1 'Next: host-2/6-reattach.sh' "${fenced[@]}"
   refute_output --partial 'rare/'
 }
+
+@test "the same command continues an interrupted phase 4, but only with an intact plan" {
+  lose_primary
+  save_plan --no-partition
+  fault 'etcdctl*put plan-recovery *' fail '1 refused'
+  recover host-1 --yes --plan "${saved}" "${fenced[@]}"
+  assert_failure
+  clear_faults
+  clear_journal
+  recover host-1 --yes --plan /root/missing.json "${fenced[@]}"
+  assert_ended 78
+  assert_equal "$(changes)" ''
+  recover host-1 --yes --plan "${saved}" "${fenced[@]}"
+  assert_ended 3
+  assert_line --partial 'Promoting app-n1-host1'
+}
+
+@test "a saved plan does not force a new Swarm cluster if the Swarm loses its leader later" {
+  build_world "${three}"
+  save_plan
+  recover host-1 --yes --plan "${saved}" "${fenced[@]}"
+  switch_on host-2
+  pass_time 30
+  switch_off host-2
+  clear_journal
+  recover host-1 --yes --plan "${saved}" "${fenced[@]}"
+  assert_ended 3
+  assert_line --index -1 --partial 'which the saved plan does not cover'
+  assert_equal "$(changes)" ''
+}
+
+@test "a new plan replaces an earlier one that has been reformatted" {
+  lose_primary
+  save_plan
+  jq -c . "${plan_file}" >"${BATS_TEST_TMPDIR}/compact"
+  cp "${BATS_TEST_TMPDIR}/compact" "${plan_file}"
+  save_plan --no-partition
+  assert_equal "$(jq -r .promotion.rule "${plan_file}")" keep-primaries
+}

@@ -25,7 +25,7 @@ require_place_for_plan() {
     return 0
   elif [[ ! -e "${file}" ]]; then
     if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
-  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '^ *"format": "restore-plan/1",' -- "${file}"; }; then
+  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
     die 64 "${file} exists, and is not a restore plan" 'name another file'
   fi
 }

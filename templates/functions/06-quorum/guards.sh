@@ -91,12 +91,19 @@ has_seen_leader_elsewhere() {
 }
 
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
-# may have restored quorum.
+# may have restored quorum. If this host's etcd does not say, exits if any fenced server is back, because a leader would
+# need one of them.
 require_no_new_leader() {
-  local has_leader
+  local has_leader absent host listening
+  local -a peer_urls=()
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'yes' ]]; then
     die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  elif [[ "${has_leader}" == 'silent' ]]; then
+    absent=$(get_other_servers_in_state unreachable)
+    for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+    listening=$(get_listening_endpoints 0.3 "${peer_urls[@]}")
+    if [[ -n "${listening}" ]]; then stop_for_new_check "a fenced server is listening at ${listening%%$'\n'*}"; fi
   fi
 }
 

@@ -3,24 +3,25 @@
 
 # Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
 # the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that accepts connections but does not answer.
+# `HOST unknown` for each that may have one.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
-  local host outsiders=''
+  local host state answers found outsiders=''
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
   done
-  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d') || return
+  if [[ -z "${answers}" ]]; then return 0; fi
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}") || return
+  if [[ -z "${found}" ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # a host may have joined just now
+  while read -r host state; do
+    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+  done <<<"${found}"
 }
 
-probe_server_outside_cluster() {
-  local seconds="$1" host="$2"
-  local state voters
-  state=$(probe_server "${host}" "${seconds}") || return
-  if ! is_one_of "${state}" serving unknown; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
-  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
+select_servers_in_state() {
+  local state="$1"
+  sed -n "s/ ${state}\$//p" | paste -sd ' '
 }
-
-# Prints the servers that run the old cluster, separated by spaces.
-list_old_cluster_hosts() { probe_old_cluster "$1" "$2" | sed -n 's/ serving$//p' | paste -sd ' '; }

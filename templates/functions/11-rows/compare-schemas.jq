@@ -1,6 +1,7 @@
 # Prints a sentence for each difference between the schemas of a database's nodes. Reads `schemas`, with one {node,
 # schema, local} for each node. Skips the `local` tables, which some node does not replicate: find-metadata-drift.jq
 # reports those as a difference in replication sets.
+# These sentences are a stored format: etcd keeps those that the operator has approved, so do not reword them.
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 

@@ -72,7 +72,7 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | $node + {$answered, $returning, $complete, old_cluster: $answers.old_cluster}
   + {left_out: ($others | map(select(.is_registered | not)))} + $best + first(
   outcome("lost";       all($instances[]; .state == null and (is_expected | not) and is_destroyed); []),
-  outcome("two-clusters"; $answers.old_cluster > ""; []),
+  outcome("two-clusters"; any($answers.old_cluster[]?; . != ""); []),
   outcome("paused";     $node.is_paused and all($answered[]; .state.is_primary | not)
                           and all($starting[]; .is_registered); $absent),
   outcome("absent";     any($absent[]; is_fenced($node) | not); $absent),

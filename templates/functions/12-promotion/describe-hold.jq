@@ -19,8 +19,9 @@ elif .outcome == "promote" then
   (.left_out | select(. != []) | "At risk: any commit that only \(names) has"),
   (.outdated | select(. != []) | "Data loss: \(describe_loss)")
 elif .outcome == "two-clusters" then
-  "WARNING: \(.scope) stays read-only, because the old cluster is running on \(.old_cluster / " " | join(", ")), and may have a primary of its own",
-  "  Run bash recover.sh on those hosts now, or power them off"
+  (.old_cluster | if .serving != "" then ["is", .serving] else ["may be", .unknown] end) as [$verb, $hosts]
+  | "WARNING: \(.scope) stays read-only, because the old cluster \($verb) running on \($hosts / " " | join(", ")), and may have a primary of its own",
+    "  Run bash recover.sh on those hosts now, or power them off"
 elif .outcome == "lost" then
   "\(.scope) has no instance left, and is dropped from its database when its hosts are removed"
 elif .outcome == "paused" then

@@ -96,13 +96,15 @@ decide_held_node_promotion() {
     <<<"${node} ${answers}"
 }
 
-# Prints, as JSON, the servers that are running the old cluster. A node may have a primary there, and a promotion here
+# Prints, as JSON, the servers that are, or may be, running the old cluster. A node may have a primary there, and a promotion here
 # would give it a second one.
 describe_old_cluster() {
-  local voters hosts
+  local voters found serving unknown
   voters=$(retry_once list_voting_members | cut -d ' ' -f 1) || die_etcd_unreadable
-  hosts=$(list_old_cluster_hosts "${voters}" 0.3)
-  echo "{\"old_cluster\": \"${hosts}\"}"
+  found=$(probe_old_cluster "${voters}" 0.3)
+  serving=$(select_servers_in_state serving <<<"${found}")
+  unknown=$(select_servers_in_state unknown <<<"${found}")
+  echo "{\"old_cluster\": {\"serving\": \"${serving}\", \"unknown\": \"${unknown}\"}}"
 }
 
 # Gathers the facts that decide which instance of a held node to promote, and prints them as JSON. For a stopped

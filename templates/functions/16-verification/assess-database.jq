@@ -52,7 +52,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
 | ($basics + $readiness + [comparison_flag_rules($notes)] + $schemas + $rows) as $all
 | . + {
-  findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text}],
+  findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
   counts: (if .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
     ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),

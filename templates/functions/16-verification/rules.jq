@@ -6,6 +6,7 @@
 #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
 #              every fault in the health of instances and replication, unless the fault is final
 #   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
+#   about      the values that tell this finding from others of its rule. The operator accepts a finding by these
 #   action     what the script does about the finding with --apply
 include "etcd-servers";
 include "failovers";
@@ -164,24 +165,29 @@ def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.
   | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
       "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
     rule("etcd-servers"; "at risk"; $unknown != [];
-      "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)"),
+      "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)")
+      + {about: $unknown},
     rule("no-synchronous-standby"; "at risk"; .state.awaited_standbys;
-      "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md"),
+      "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md")
+      + {about: [.node, .state.awaited_standbys]},
     rule("unlogged-discards"; "at risk"; .spock and .readiness.hides_discards;
       "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
-      + {note: "\(.node) may have discarded transactions without logging them"};
+      + {about: [.node], note: "\(.node) may have discarded transactions without logging them"};
 
 def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
-  "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh");
+  "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh")
+  + {about: []};
 
 # Reports what would keep Patroni from failing over. The scripts never resume a paused Patroni, because whoever
 # paused it may still be working on the instances.
 def failover_rules: . as $db
   | (.nodes[] | rule("failover-paused"; "at risk"; .is_paused;
       "Patroni is paused on \(.name), so it would neither fail over nor restart Postgres";
-      "when the maintenance is over, resume it on \(.hosts[0]) (see Resuming Patroni in no-primary.md)")),
+      "when the maintenance is over, resume it on \(.hosts[0]) (see Resuming Patroni in no-primary.md)")
+      + {about: [.name]}),
     (.instances[] | rule("replica-never-promoted"; "at risk"; .state.is_primary == false and .refuses_failover;
-      "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml"));
+      "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml")
+      + {about: [.id]});
 
 def takeover_rules($db; $primary):
   ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
@@ -194,7 +200,8 @@ def takeover_rules($db; $primary):
     rule("replica-slot-blocked"; "at risk"; $primary.open_transactions[0];
       $cause; "on \($primary.id), end \($primary.open_transactions[0])") + {settles: true},
     rule("replica-slot-missing"; "at risk"; true;
-      $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
+      $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true})
+    + {about: [.id, $slots[]]};
 
 # Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
 # snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
@@ -202,7 +209,7 @@ def takeover_rules($db; $primary):
 def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   .readiness.lacks_snapshots and ($db.nodes | length) > 1;
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
-  "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
+  "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
 # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients. A
 # node is also closed if somebody has resubmitted an old spec that still has the scripts' pg_hba rule for closing
@@ -212,7 +219,8 @@ def unfinished_rules: . as $db
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
     rule("promotion-unfinished"; "unknown"; .is_promoting;
       "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
-    rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
+    rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")
+      + {about: [.name]}),
   ((.removed_hosts - .postponed_hosts)[]
     | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
   (.postponed_hosts[]
@@ -220,7 +228,8 @@ def unfinished_rules: . as $db
 
 def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
   | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
-    "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
+    "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
+    + {about: [$node, .]};
 
 # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
 def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
@@ -237,7 +246,7 @@ def schema_rules($primaries):
     else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
         "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
       as $text | rule("schemas-differ"; "repair"; true; $text; empty)
-      + {settles: (.earlier_differences == null)} end;
+      + {about: $new, settles: (.earlier_differences == null)} end;
 
 # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
 # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
@@ -259,7 +268,8 @@ def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings 
   [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
   [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
     "its rows could not be compared"; "see the error above")],
-  [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
+  [$findings[] as $text | rule("rows-differ"; "repair"; true; $text; empty)
+    + {about: [.verdict | .choices[]?, .undecided[]?]}],
   [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
     "a dry run does not save the result of comparing its rows"; "see the comparison above")],
   [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]

@@ -29,6 +29,6 @@ $spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
   is_being_rebuilt: ($removal.closed[0] != null),
   notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
   verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished,
-    choices: [.plan_id, .questions[]?.choices[]?.id | values]}),
+    choices: [.plan_id, .questions[]?.choices[]?.id | values], undecided: [.questions[]? | "\(.table) \(.rows)"]}),
   accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
   accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}

@@ -174,7 +174,8 @@ compare_rows_where_needed() {
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
       '{verdict: {run, notes, findings, remarks, is_unfinished,
-        choices: [.plan_id, .questions[]?.choices[]?.id | values]}, comparison: {$mode, $status}}')
+        choices: [.plan_id, .questions[]?.choices[]?.id | values],
+        undecided: [.questions[]? | "\(.table) \(.rows)"]}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
     others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")

@@ -20,7 +20,7 @@ report_reason_to_hold() {
     [backup]='a backup is restored'
     [requested]='you have asked this recovery to hold promotions'
     [unread]="the check could not read the revision of ${HOST}"
-    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum"
+    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum, or was too slow to answer"
     ['leader-seen']="another server was seen with a leader while ${HOST} had none"
   )
   reason=$(jq -r '.promotion.reason | values' "${file}")
