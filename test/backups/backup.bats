@@ -138,7 +138,7 @@ load case
 
 @test "more configuration than a restore can read is refused" {
   head -c 9M /dev/urandom >"${WORK}/site/app.env"
-  back_up 78 'a backup holds at most 8192 KiB'
+  back_up 78 'a backup can contain at most 8192 KiB'
 }
 
 # bats test_tags=exhaustive

@@ -105,9 +105,9 @@ SCRIPT
   stop_control_plane
   for limit in '-n 100' '-f 1000'; do
     wrap etcd "[[ \$1 == --version ]] || ulimit ${limit}; exec '${ETCD_TOOLS}/etcd' \"\$@\""
-    expect 75 'says nothing about the data' host-1/1-prepare.sh --apply --fenced host-2,host-3
+    expect 75 'does not mean that the data is damaged' host-1/1-prepare.sh --apply --fenced host-2,host-3
   done
-  expect 3 'says nothing about the data' triage.sh --host host-1 --deep
+  expect 3 'does not mean that the data is damaged' triage.sh --host host-1 --deep
   assert_line --regexp '^UNKNOWN +could not verify that etcd starts'
 }
 

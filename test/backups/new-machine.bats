@@ -83,7 +83,7 @@ done <<'CASES'
 an env_file and a secret's file that before.files omits|add_to_service 'env_file: app.env' 'secrets: [key]'; add_to_stack 'secrets:' '  key: {file: ./key}'; echo 1 >"${site}/key"||passes|could be recovered today
 a mounted directory, with a valid API certificate|serve_api_certificate 30||passes|could be recovered today
 a mounted directory that holds nothing of ours|mount_directory "${site}/logs"||passes|could be recovered today
-a newer image that only the registry has|publish_image control-plane:v0.11.0||fails|upgrades the data for good
+a newer image that only the registry has|publish_image control-plane:v0.11.0||fails|upgrades the data irreversibly
 a tag that follows the releases|publish_image control-plane:latest||fails|has the latest Control Plane
 an env_file that was deleted|add_to_service 'env_file: gone.env'||fails|gone.env
 an external secret|add_to_service 'secrets: [key]'; add_to_stack 'secrets:' '  key: {external: true}'||fails|secret key

@@ -67,7 +67,7 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
     'is_backup_decodable', // it judges the status itself
     'is_name_unknown', // the lookup then counts as unanswered, which stops the script
     'is_successful', // it judges the status itself
-    'is_unknown_node', // the removal of the node is attempted, and warns if it fails
+    'is_unknown_swarm_node', // the removal of the node is attempted, and warns if it fails
   ]);
 });
 
@@ -81,7 +81,7 @@ test('a read in a condition has a branch for its failure, unless that takes the 
     'follow_task', // it asks again, and a task without progress ends the wait with an error
     'get_latest_container', // it asks again, and then exits
     'inspect_database', // the verdict is that the inspection has failed
-    'is_unknown_node', // it goes on to read the error
+    'is_unknown_swarm_node', // it goes on to read the error
     'list_stack_environment', // find_file_locally_or_in_backup starts no program, and fails only if there is no such file
     'list_unresolved_instances', // it goes on to read the error
     'probe_host_health', // the host's API is asked instead

@@ -162,7 +162,7 @@ const run = describeObject({
   voters: [text, 'A line with the name and the client URLs of each voting member.'],
   has_new_voters: [flag, 'A running Patroni may not have asked etcd for all of them yet.'],
   restart: [text, 'How to restart the instance INSTANCE.'],
-  is_from_backup: [flag, 'etcd was restored from a backup.'],
+  is_restored_from_backup: [flag, 'etcd was restored from a backup.'],
   failed_before: [names, 'The databases and instances that had failed before the recovery.'],
   approved: [names, 'The IDs of --approve.'],
   compared: [names, 'The databases whose rows the operator wants compared.'],
@@ -183,7 +183,10 @@ const verdict = describeObject({
   notes: [text, 'The repair notes that it covers.'],
   findings: [names, 'What is left to do.'],
   choices: [names, 'The IDs of the choices that it has left open.'],
-  undecided: [names, 'Each table whose differences need a decision, with the number of its rows that differ.'],
+  undecided: [
+    names,
+    'Each table whose differences need a decision, with the number of its rows that differ.',
+  ],
   remarks: [names, 'What was compared, and what is left on purpose.'],
   is_unfinished: [flag, 'The comparison has run out of time.'],
 });

@@ -181,7 +181,7 @@ test('a server whose etcd cannot be read is not taken for one of another cluster
     call(
       'check',
       `probe_etcd_servers() { :; }; get_other_servers_in_state() { echo "\${OTHER_SERVERS[0]}"; }
-      ${fail('get_published_recovery_id', 1, words)}; find_server_in_restored_cluster plan-1; echo none`,
+      ${fail('get_recovery_id_from_etcd', 1, words)}; find_server_in_restored_cluster plan-1; echo none`,
     );
   expectExit(await find('context deadline exceeded'), 75, 'context deadline exceeded');
   expectExit(await find('etcdserver: authentication failed'), 0, 'none');

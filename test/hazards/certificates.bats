@@ -11,7 +11,7 @@ refuses_damage() {
 while IFS='|' read -r name damage message; do
   bats_test_function --description "phase 1 refuses a host with ${name}" -- refuses_damage "${damage}" "${message}"
 done <<'CASES'
-no generated.config.json|rm -- "$(here generated.config.json)"|holds no Control Plane data
+no generated.config.json|rm -- "$(here generated.config.json)"|contains no Control Plane data
 half a generated.config.json|printf '{"etcd_us' >"$(here generated.config.json)"|generated.config.json
 another host's generated.config.json|sed -i s/host-host-1/host-host-2/ "$(here generated.config.json)"|belongs to etcd user host-host-2
 no password|sed -i 's/"etcd_password":"[^"]*",//' "$(here generated.config.json)"|has no etcd credentials

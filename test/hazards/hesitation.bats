@@ -58,7 +58,7 @@ world_with_replica() {
   assert_ended 3
   assert_line --regexp 'app:n1 +keeps running on host-1'
   assert_line --regexp 'app:n3 +is DROPPED'
-  assert_line --partial 'Cannot be undone: giving up host-2, host-3; dropping app:n2 on host-2, app:n3 on host-3.'
+  assert_line --partial 'Cannot be undone: removing host-2, host-3; dropping app:n2 on host-2, app:n3 on host-3.'
   refute_output --partial 'NOT OFF'
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
 

@@ -32,7 +32,7 @@ check_symlink() {
 check_mounted_instance() {
   mkdir -p "$(data_path "${HOST}" instances/db-1)" "${WORLD}/volume"
   echo "${WORLD}/volume /${data}/instances/db-1" >"${WORLD}/mounts"
-  refused 78 'holds a dropped database instance, and is a mount point' "$1"
+  refused 78 'contains a dropped database instance, and is a mount point' "$1"
 }
 
 check_port() {
@@ -53,7 +53,7 @@ check_api_certificate() {
 
 check_recovery_id() {
   set_state "recovered/$(get_state current)" other-host-1-000000000000-1.5eed
-  refused 78 'was not restored by this plan' "$1"
+  refused 78 'was not restored with this bundle' "$1"
 }
 
 check_reboot() {

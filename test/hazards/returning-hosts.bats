@@ -4,9 +4,9 @@ load ../scripts/case
 
 @test "no host is cleared or removed in a cluster that never lost quorum" {
   WORLD_INTACT=yes build_world "${three}"
-  refused 78 'was not restored by this plan' "${reattach}"
-  refused 78 'was not restored by this plan' "${remove}"
-  refused 78 'was not restored by this plan' "${verify}"
+  refused 78 'was not restored with this bundle' "${reattach}"
+  refused 78 'was not restored with this bundle' "${remove}"
+  refused 78 'was not restored with this bundle' "${verify}"
 }
 
 @test "a removed host is told how to join as a new one" {

@@ -19,7 +19,7 @@ set_version() { fault "curl * -f http://$1:3000/v1/version" answer "{\"version\"
   refused_with 78 'has Control Plane 0.11.0-1, but the backup has v0.10.1' "${prepare}" "${fenced[@]}" "${from[@]}"
   assert_fix '--allow-upgrade'
   recover host-1 --yes "${fenced[@]}" "${from[@]}" --allow-upgrade
-  assert_output --regexp 'WARNING: .*upgrades the data for good'
+  assert_output --regexp 'WARNING: .*upgrades the data irreversibly'
   assert [ -e "$(run_dir host-1)/started" ]
 }
 
@@ -35,5 +35,5 @@ set_version() { fault "curl * -f http://$1:3000/v1/version" answer "{\"version\"
   fails 78 'has Control Plane v1.0.0, but host-1 has v0.10.0' "${join}"
   assert_not_ran '/v1/cluster/join$'
   applied "${join}" --allow-upgrade
-  assert_output --partial 'upgrades the data for good'
+  assert_output --partial 'upgrades the data irreversibly'
 }

@@ -19,7 +19,7 @@ load ../scripts/case
 @test "a machine without the data directory is refused" {
   build_world "${three}"
   rm -r -- "$(here)"
-  refused 78 "/${data} holds no Control Plane data" "${prepare}"
+  refused 78 "/${data} contains no Control Plane data" "${prepare}"
 }
 
 @test "a machine with another machine ID is refused until it is declared a replacement" {
@@ -62,7 +62,7 @@ load ../scripts/case
   switch_on host-3
   : >"${WORLD}/journal"
   run on_machine host-3 "${GENERATED}/${script}" --apply
-  assert_refuses 64 'has to be told the recovery host'
+  assert_refuses 64 'needs to know which server is the recovery host'
   run on_machine host-3 "${GENERATED}/${script}" --apply --recovery-host host-3
   assert_refuses 64 'host-3 is the recovery host'
   run on_machine host-3 "${GENERATED}/${script}" --apply --recovery-host host-1

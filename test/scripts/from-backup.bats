@@ -42,7 +42,7 @@ back_up_and_lose_quorum() {
   age --encrypt --identity "${home}/key" -o "${home}/backup" "${home}/host-1.tar"
   replace_machine host-1
   rmdir -- "$(here)"
-  refused 78 'holds no Control Plane data' "${prepare}"
+  refused 78 'contains no Control Plane data' "${prepare}"
   refused_with 78 'cannot decrypt' "${prepare}" "${fenced[@]}" --from root/backup --identity root/wrong-key
   WORLD_INPUT="${home}/key" recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/backup --identity -
   assert_ran 'docker stack deploy'
@@ -59,7 +59,7 @@ back_up_and_lose_quorum() {
   assert_line --regexp 'Then start its servers: docker service scale --detach [^ ]+host-2=1 [^ ]+host-3=1$'
   assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
   refute [ -e "$(here certificates)" ]
-  refused 78 'holds no Control Plane data' "${prepare}" "${fenced[@]}"
+  refused 78 'contains no Control Plane data' "${prepare}" "${fenced[@]}"
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
 }
 
@@ -76,7 +76,7 @@ back_up_and_lose_quorum() {
 @test "a new machine is sent to a running server before it is offered a backup" {
   replace_machine host-1
   set_control_plane host-2 stuck
-  refused 75 'holds no Control Plane data, but etcd is running on host-2' "${prepare}"
+  refused 75 'contains no Control Plane data, but etcd is running on host-2' "${prepare}"
   assert_fix 'on host-2, run bash recover.sh'
 }
 

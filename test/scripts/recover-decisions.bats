@@ -30,7 +30,7 @@ print_decision() {
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" RETIRED_HOSTS='' UNRESTORED=''
   HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_FORCE_NEW_CLUSTER='no' WAITING_CLIENTS=''
   CLIENTS_WITHOUT_OLD_DATA='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
-  CREDENTIAL_DAMAGE='' IS_RECORD_UNREAD='no' IS_JOIN_UNFINISHED='no' HELD_SCOPES='' SERVERS_TO_SET_UP=''
+  CREDENTIAL_DAMAGE='' IS_ETCD_UNREAD='no' IS_JOIN_UNFINISHED='no' HELD_SCOPES='' SERVERS_TO_SET_UP=''
   choose_scripts
   while [[ -n "${last}" && "${last}" != "${role:-}" && "${last}" != "${role:-}:${target:-}" ]]; do
     read -r _ role _ target _ <<<"${SCRIPTS[POSITION++]}"
@@ -80,7 +80,7 @@ host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | r
 host-1 | start   | OPTIONS[--yes]=yes LOST_HOST_ACTION_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over host-1/5-remove host-3
 host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) LOST_HOST_ACTION_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over host-1/5-remove host-2
 host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2 [--also]=host-3) DOWN_HOSTS=host-3 | run host-1/5-remove host-2
-host-1 | start   | JOINED_HOSTS=host-1 IS_RECORD_UNREAD=yes                  | unread
+host-1 | start   | JOINED_HOSTS=host-1 IS_ETCD_UNREAD=yes                  | unread
 host-1 | start   | JOINED_HOSTS=host-1,host-2 OLD_CLUSTER_HOSTS=host-3       | hand-over host-3/6-reattach
 host-2 |         | CREDENTIAL_DAMAGE=x REGISTERED_HOSTS=                     | hand-over host-1/5-remove host-2
 host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run host-1/5-remove host-3

@@ -163,7 +163,7 @@ edit_plan() {
   lose_primary
   save_plan --no-partition
   fault 'curl *192.168.104.1:2379/health*' hang '' 1
-  refused_with 75 'this has changed since the check' "${prepare}" --plan "${saved}" "${fenced[@]}"
+  refused_with 75 'this has changed since the restore plan was made' "${prepare}" --plan "${saved}" "${fenced[@]}"
   compile_seven
   build_world seven
   allowed seven/host-1/1-prepare.sh --save-plan "${saved}"

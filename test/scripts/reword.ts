@@ -20,7 +20,7 @@ const proseOf: Readonly<Record<string, readonly number[]>> = {
   report_data_loss: [1, 2],
   report_error: [1, 2],
   step: [1],
-  stop_for_new_check: [1],
+  exit_for_stale_plan: [1],
   wait_for: [2, 3],
   warn: [1],
 };

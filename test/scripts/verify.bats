@@ -111,7 +111,7 @@ load case
   refused 75 'these databases are not healthy: app' "${verify}"
   set_state host/host-2/no-slots no
   applied "${verify}"
-  assert_output --partial 'needs a comparison, because a full-comparison flag says that rows may be missing'
+  assert_output --partial 'needs a comparison, because a saved warning says that rows may be missing'
   already_done "${verify}"
   assert_line --regexp 'app +REPAIR .* n1 may be missing rows of n2'
 }

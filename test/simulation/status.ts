@@ -19,7 +19,7 @@ function findNext(output: string): string | undefined {
 
 /** No other host can know that this machine has no disk, or that a client host has been visited already. */
 const hasOwnKnowledge = ({ output }: Result) =>
-  /holds no credentials|stays stopped until its data has been checked there/u.test(output);
+  /contains no credentials|stays stopped until its data has been checked there/u.test(output);
 
 /** Powering it on is enough for the others to count it as back. */
 const isClientOff = (host = '') =>

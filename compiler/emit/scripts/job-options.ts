@@ -10,7 +10,7 @@ const acceptDivergence = option(
 );
 const allowUpgrade = option(
   '--allow-upgrade',
-  'accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good',
+  'accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data irreversibly',
 );
 const also = option('--also HOST,HOST', 'other hosts that are permanently lost');
 const approve = option('--approve ID,ID', 'take these choices of a repair plan');

@@ -30,12 +30,12 @@ run_bundle_script() {
 
 # Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
 # that a backup is extracted, and the operator is asked for its key, only once.
-run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
 # Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
 run_rare_step() {
   local name="$1" step="$2"
-  run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
 # An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.

@@ -1,7 +1,7 @@
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
   local question status=0
-  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_question).
+  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -16,7 +16,7 @@ read_typed_line() {
 
 # Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
 # session may not have dropped: the operator may simply not have answered yet.
-require_no_open_question() {
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi

@@ -36,6 +36,6 @@ is_certificate_valid_for() {
 }
 
 # Succeeds if this host's IP address has changed, and its etcd certificate does not cover the new one.
-is_certificate_outdated() {
+is_certificate_for_old_address() {
   has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
 }

@@ -11,7 +11,7 @@ get_decimal_member_id() {
 
 # Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. If `member` is empty
 # (unknown), any CORRUPT alarm counts.
-may_be_corrupt() {
+may_member_be_corrupt() {
   local member="$1" alarms="$2"
   local alarm
   while IFS= read -r alarm; do

@@ -70,7 +70,7 @@ require_etcd_error_about_data() {
       'check the free memory, and dmesg for a process that was killed; then run this script again'
   elif is_out_of_resources_error "${failure}"; then
     die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
-      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+      'check free -m, df and ulimit -a, then run this script again. This does not mean that the data is damaged'
   elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
     die 75 "the temporary etcd failed: ${failure}" \
       'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'

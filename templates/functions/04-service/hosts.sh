@@ -48,7 +48,7 @@ select_recovery_host() {
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
   host="${OPTIONS['--recovery-host']:-${host}}"
   if [[ -z "${host}" ]]; then
-    die 64 'this script has to be told the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
   fi
   require_possible_recovery_host "${host}"
   use_recovery_host "${host}"
@@ -63,7 +63,7 @@ select_other_recovery_host() {
 }
 
 # Sets RECOVERY_HOST, and exits unless that is this host.
-select_own_recovery_host() {
+select_this_host_as_recovery_host() {
   select_recovery_host "${HOST}"
   if [[ "${RECOVERY_HOST}" != "${HOST}" ]]; then
     die 78 "this script runs only on the recovery host, and this is ${HOST}" "run this script on ${RECOVERY_HOST}"

@@ -15,7 +15,7 @@ load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring; then
+  if is_restoring_etcd; then
     if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
@@ -27,7 +27,7 @@ save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
   record_event decisions hosts="${entries}"
-  if is_restoring; then
+  if is_restoring_etcd; then
     run write_file "${RUN_DIR}/fates" <<<"${entries}"
   else
     # When: etcd has been restored
@@ -65,15 +65,15 @@ add_lost_hosts_from_options() {
 forget_lost_host_decision() {
   local host="$1"
   local record=''
-  if ! is_restoring; then record=$(get_recovery_status_from_etcd); fi
+  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
   load_lost_host_decisions "${record}"
   if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
   unset 'LOST_HOST_ACTION_OF[${host}]'
-  # Rarely: the host had been given up
+  # Rarely: the operator had decided to replace or retire the host
   save_lost_host_decisions
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring() {
+is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }

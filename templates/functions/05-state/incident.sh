@@ -14,7 +14,7 @@ save_recovery_status_to_etcd() {
 }
 
 # Succeeds if no host has been restored, removed or added since the last verification.
-is_verified() {
+is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }

@@ -31,7 +31,7 @@ record_applied_plan() {
 
 # Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
 # shellcheck disable=SC2034  # no script reads all of these
-load_record_of_phase_1() {
+load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
   if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
   read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"

@@ -2,7 +2,7 @@
 # phase 1, the restore plan is not in RUN_DIR yet, so this loads it from the scratch directory.
 require_calling_phase() {
   if [[ -z "${PLAN_SCRATCH}" ]] || ! is_one_of "${OPTIONS[--step]:-}" "$@"; then
-    die 64 'phases 1 to 4 start this script when their plan needs it' 'run bash recover.sh'
+    die 64 'do not run this script directly: phases 1 to 4 start it when they need it' 'run bash recover.sh'
   fi
   select_current_recovery_dir
   if [[ ! -e "${SCRATCH}/restore-plan.json" ]]; then return 0; fi

@@ -19,7 +19,7 @@ load_restore_plan() {
 }
 
 # Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
-require_place_for_plan() {
+require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
     return 0
@@ -70,10 +70,10 @@ is_restored_data_current() {
 }
 
 # Succeeds if this recovery restores a backup, rather than this host's own etcd data.
-is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # Prints the addresses that differ from the inventory's, in the form of --moved.
-describe_addresses() {
+format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
     if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi

@@ -111,7 +111,7 @@ find_server_in_restored_cluster() {
   serving=$(get_other_servers_in_state serving)
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
-      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
+      retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
       # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
       # A host that has no credentials cannot ask at all.
       if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
@@ -241,7 +241,7 @@ allow_service_start() {
 block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 # Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
@@ -249,12 +249,12 @@ require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
+  if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
       "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"

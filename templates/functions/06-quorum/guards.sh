@@ -3,14 +3,14 @@
 
 # Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
 # is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
-require_plan_in_force() {
+require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  load_record_of_phase_1
+  load_phase_1_checkpoint
   load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
   if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
-  addresses=$(describe_addresses)
+  addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
     die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
   fi
@@ -59,14 +59,14 @@ probe_surviving_server() {
 # a lost packet, so the other phases use the default timeout.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  probe_servers_for_quorum "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_leader_elsewhere "${RESTORE[currentRevision]:-}"; fi
+  assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
   require_no_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
   revision=$(<"${RUN_DIR}/revision")
   require_highest_revision "${revision}"
-  if has_seen_leader_elsewhere; then
+  if has_seen_old_cluster_leader; then
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
@@ -75,7 +75,7 @@ require_no_other_cluster() {
 # Records that another server was seen with a leader while this host's data was at the given revision, which shows that
 # the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
 # run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
-record_leader_elsewhere() {
+record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
   if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
@@ -84,8 +84,8 @@ record_leader_elsewhere() {
 }
 
 # Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
-# without this host (see record_leader_elsewhere), and the data has not advanced since.
-has_seen_leader_elsewhere() {
+# without this host (see record_old_cluster_leader), and the data has not advanced since.
+has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
@@ -93,7 +93,7 @@ has_seen_leader_elsewhere() {
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
 # may have restored quorum. If this host's etcd does not say, exits if any fenced server is back, because a leader would
 # need one of them.
-require_no_new_leader() {
+require_local_etcd_still_leaderless() {
   local has_leader absent host listening
   local -a peer_urls=()
   has_leader=$(probe_leader "${CLIENT_URL}")
@@ -103,7 +103,7 @@ require_no_new_leader() {
     absent=$(get_other_servers_in_state unreachable)
     for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
     listening=$(get_listening_endpoints 0.3 "${peer_urls[@]}")
-    if [[ -n "${listening}" ]]; then stop_for_new_check "a fenced server is listening at ${listening%%$'\n'*}"; fi
+    if [[ -n "${listening}" ]]; then exit_for_stale_plan "a fenced server is listening at ${listening%%$'\n'*}"; fi
   fi
 }
 
@@ -112,13 +112,13 @@ require_same_facts() {
   local old_plan="$1" new_plan="$2"
   local change
   change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
-  if [[ -n "${change}" ]]; then stop_for_new_check "${change}"; fi
+  if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
 }
 
 # Exits because the restore plan is out of date. An interactive recover.sh then makes a new one, and asks again.
-stop_for_new_check() {
+exit_for_stale_plan() {
   local change="$1" fix='run this script again'
   if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. It keeps the work done so far'; fi
-  die 75 "this has changed since the check: ${change}" "${fix}"
+  die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
 }

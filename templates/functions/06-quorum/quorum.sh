@@ -45,7 +45,7 @@ require_quorum_lost() {
   if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
 
   # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
-  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
+  if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
 
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
   fix=$(get_quorum_not_lost_advice)
@@ -86,7 +86,7 @@ get_quorum_not_lost_advice() {
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
 # Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
-probe_servers_for_quorum() {
+assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
   probe_etcd_servers "${servers}" "${seconds}"
@@ -138,10 +138,10 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
     fi
   done
 }

@@ -232,7 +232,7 @@ open_backup() {
   fi
   ca=$(jq -r .ca "${directory}/manifest.json")
   if [[ -z "${ca}" ]]; then
-    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+    die 78 "${file} is not a Control Plane backup: it contains no join token" "use a backup of ${CLUSTER}"
   fi
 }
 

@@ -30,7 +30,7 @@ require_compatible_version() {
     warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
   elif ((actual_number > expected_number)); then
     require_upgrade_allowed "${expected}" \
-      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data irreversibly"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
       "change the Control Plane version to ${expected}, then run this script again"
@@ -44,7 +44,7 @@ require_upgrade_allowed() {
     warn "${problem}"
     return
   fi
-  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, also if the cluster has been upgraded'; fi
+  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, even if the cluster has been upgraded'; fi
   die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
 }
 
@@ -57,7 +57,7 @@ require_pinned_version() {
   number=$(get_release_number "${expected}")
   if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
   require_upgrade_allowed "${expected}" \
-    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data for good"
+    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data irreversibly"
 }
 
 require_version_of_backup() {

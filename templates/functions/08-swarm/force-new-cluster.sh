@@ -24,7 +24,7 @@ assess_swarm() {
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'force' ]]; then
-    require_swarm_safe_to_reinit
+    require_safe_to_force_new_cluster
     if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
     if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
     warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
@@ -109,7 +109,7 @@ has_too_few_managers() {
 
 # Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
 # containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
-needs_swarm_force_new_cluster() {
+needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
   leader=$(probe_swarm_leader) || abort
@@ -145,7 +145,7 @@ is_manager_majority() {
 
 # Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
 # On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
-require_swarm_safe_to_reinit() {
+require_safe_to_force_new_cluster() {
   local docker_root free=''
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi

@@ -102,7 +102,7 @@ announce_client_node_replacement() {
   state=$(probe_service_node "${SERVICE_OF["${host}"]}") || state='' # fails if the node was in an earlier Swarm
   if [[ "${state}" == 'ready' ]]; then return 0; fi
   state=$(probe_client_node "${host}") || state=''
-  if [[ "${state}" == 'ready as '* ]]; then announce_node_replacement "${host}"; fi
+  if [[ "${state}" == 'ready as '* ]]; then announce_swarm_node_replacement "${host}"; fi
 }
 
 # Joins the recovery host's Swarm. This uses Docker's API, because the CLI would expose the token in the process list.
@@ -157,7 +157,7 @@ demote_own_swarm_manager() {
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # the Swarm has no leader
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_swarm_node) || return 0; fi # the Swarm has no leader
   if [[ "${state}" != 'ready' ]]; then return 0; fi
   # Change: docker node demote <this node>
   run docker_retry node demote "${node}"
@@ -170,7 +170,7 @@ probe_manager_role() {
 } 2>/dev/null
 
 # Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
-is_new_node() {
+is_new_swarm_node() {
   local recorded
   recorded=$(get_registered_swarm_node_id "${HOST}") || abort
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
@@ -178,7 +178,7 @@ is_new_node() {
 
 wait_to_become_manager() {
   wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
-    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
 }
 
 # Succeeds if this host's service is pinned to this Swarm node. Fails until the node is a manager, because only a
@@ -200,7 +200,7 @@ pin_service_here() {
 
 # Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
 # their own, and their Swarm shows the recovery host as down.
-probe_recovery_node() {
+probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
   probe_node "${node}"

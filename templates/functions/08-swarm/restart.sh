@@ -57,14 +57,14 @@ restart_hosts() {
   local host
   local -A old_task_of=()
   for host in "$@"; do
-    require_ready_node "${host}"
+    require_ready_swarm_node "${host}"
     old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
   done
   require_healthy_voters
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
     create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
-    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its start guard)
     update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
@@ -78,7 +78,7 @@ restart_hosts() {
 
 # Refuses to restart a host whose Swarm node is not ready. If Docker there has stopped trying to reconnect, the
 # container keeps running, but Swarm could not start a replacement.
-require_ready_node() {
+require_ready_swarm_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
     ready probe_service_node "${SERVICE_OF["${host}"]}"; then

@@ -15,7 +15,7 @@ require_deployable_stack() {
     die 78 "the stack file has no service ${STACK_SERVICE}" "${fix}"
   fi
 
-  paths=$(list_stack_files "${stack}")
+  paths=$(list_files_needed_by_stack "${stack}")
   while IFS= read -r path; do
     if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
   done <<<"${paths}"
@@ -71,7 +71,7 @@ require_mount_sources() {
     elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
       continue
     elif [[ -e "${path}" ]]; then
-      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup contains"
     else
       require_file "${path}" "${SERVICE}"
     fi
@@ -145,7 +145,7 @@ require_unchanged_host_name() {
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
   if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the force-new-cluster, until you change that constraint"
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after it has forced a new Swarm cluster, until you change that constraint"
     return
   fi
   stack=$(read_stack_file "${STACK_PATH}")

@@ -103,7 +103,7 @@ resolve_stack_paths() {
 }
 
 # Prints the files without which "docker stack deploy" fails.
-list_stack_files() {
+list_files_needed_by_stack() {
   local stack="$1"
   get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
 }

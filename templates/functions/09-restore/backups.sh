@@ -10,7 +10,7 @@ require_no_newer_backup() {
       warn "could not read the revision of ${path}, so that backup is not considered"
     elif [[ -n "${path}" ]] && ((revision > restored)); then
       age=$(get_age "${created}")
-      info "To give up the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+      info "To discard the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
       die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
         "restore the backup: bash recover.sh --from ${path@Q}"
     fi

@@ -107,7 +107,7 @@ require_no_local_corrupt_alarm() {
   if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
     die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
       'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
-  elif may_be_corrupt "${member}" "${alarms}" && [[ -z "${RESTORE[--from]:-}" ]]; then
+  elif may_member_be_corrupt "${member}" "${alarms}" && [[ -z "${RESTORE[--from]:-}" ]]; then
     die 78 "etcd has a CORRUPT alarm, and could not tell which member's data is wrong" \
       "restore a backup from before the alarm with --from FILE. To use this host's data anyway, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
   fi
@@ -129,5 +129,5 @@ require_snapshot_up_to_date() {
   if ! revision=$(get_snapshot_revision etcd/member/snap/db); then
     die 75 'could not read whether etcd/ has advanced since it was copied' 'run this script again'
   fi
-  if ((revision > $(<"${RUN_DIR}/revision"))); then stop_for_new_check "etcd/ has advanced to revision ${revision}"; fi
+  if ((revision > $(<"${RUN_DIR}/revision"))); then exit_for_stale_plan "etcd/ has advanced to revision ${revision}"; fi
 }

@@ -63,7 +63,7 @@ require_restored_backup_not_corrupt() {
   source=$(<"${RUN_DIR}/source")
   if [[ "${source}" == "${DATA_DIR}/etcd" ]]; then return 0; fi # phase 1 has checked this host's own data
   if [[ -e "${RUN_DIR}/source-member" ]]; then member=$(<"${RUN_DIR}/source-member"); fi
-  if may_be_corrupt "${member}" "${alarms}"; then
+  if may_member_be_corrupt "${member}" "${alarms}"; then
     die 78 "${source} contains a CORRUPT alarm that may be about its own data" \
       "roll back with rollback.sh, then recover from a server's own data, or from a backup that was taken before the alarm"
   fi

@@ -45,12 +45,12 @@ select_restore_source() {
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
-  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
+  elif [[ -n "${planned_file}" ]] && ! has_earlier_restored_cluster; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
     require_no_running_server
-    die_listing_available_backups "${DATA_DIR} holds no Control Plane data"
+    die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
   fi
   # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
@@ -65,7 +65,7 @@ require_no_running_server() {
   listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
   for host in "${OTHER_SERVERS[@]}"; do
     if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
-      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
+      die 75 "${DATA_DIR} contains no Control Plane data, but etcd is running on ${host}" \
         "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
     fi
   done
@@ -73,7 +73,7 @@ require_no_running_server() {
 
 # Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
 # then lost again, this host's data is newer than the snapshot that the inventory names.
-has_been_restored() {
+has_earlier_restored_cluster() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi

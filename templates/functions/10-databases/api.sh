@@ -102,7 +102,7 @@ list_stopped_instances() {
 #   backup_tasks    for each of those nodes, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, saved when its deletion begins
 # The object is kept in etcd because a node's spec can contain secrets, and because it must outlive this host.
-get_host_removal_record() {
+get_removal_state() {
   local database="$1" database_file="$2"
   get_record "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
@@ -111,7 +111,7 @@ get_host_removal_record() {
 
 # Applies a jq program to the JSON object that tracks the removal and re-adding of a database's lost hosts. Saves the
 # result both in etcd and in this script's local copy, record.json.
-edit_removal_record() {
+edit_removal_state() {
   local database="$1" jq_arguments=("${@:2}")
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local record
@@ -158,7 +158,7 @@ load_database() {
     || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
   build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
     || die_database_unreadable "${database}"
-  get_host_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+  get_removal_state "${database}" "${directory}/database.json" >"${directory}/record.json" \
     || die_database_unreadable "${database}"
 }
 

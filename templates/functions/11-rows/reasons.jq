@@ -10,5 +10,5 @@ def reasons:
   (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique_names[]),
   (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
   (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
-  (select(.notes != "" and .notes != .verdict.notes) | "a full-comparison flag says that rows may be missing"),
+  (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
   (select(.verdict.is_unfinished) | "the last comparison is unfinished");

@@ -32,7 +32,7 @@ block_unsafe_promotions() {
 # backup may be out of date, so after restoring one the primaries are saved as unknown.
 record_restored_leaders() {
   local nodes
-  if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
+  if is_restored_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 

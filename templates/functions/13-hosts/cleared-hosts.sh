@@ -6,15 +6,15 @@
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-list_hosts_cleared_of_old_data() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
+list_hosts_with_old_data_set_aside() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
 
-record_host_cleared_of_old_data() {
+record_old_data_set_aside() {
   local host="$1"
   # Change: etcdctl put plan-recovery/cleared/${host}
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
-delete_host_cleared_records() {
+delete_old_data_set_aside_keys() {
   local hosts="$1"
   local host
   # Change: etcdctl del plan-recovery/cleared/<host>
@@ -67,7 +67,7 @@ move_dropped_instances_aside() {
   exit_if_any_is_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
-  record_host_cleared_of_old_data "${HOST}"
+  record_old_data_set_aside "${HOST}"
 }
 
 # Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside,

@@ -7,7 +7,7 @@
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  published=$(get_published_recovery_id) \
+  published=$(get_recovery_id_from_etcd) \
     || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
   if is_recovery_of_this_bundle "${published}"; then
     require_restored_cluster
@@ -36,7 +36,7 @@ require_no_split_cluster() {
         'finish it with the recover.sh of the bundle that began it'
     fi
     if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
-    other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id) \
+    other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_recovery_id_from_etcd) \
       || die 75 "could not tell whether ${host} serves the same cluster" 'run this script again in a minute'
     if [[ "${other}" != "${published}" ]]; then
       die 78 "split brain: ${host} and ${HOST} serve different clusters" \

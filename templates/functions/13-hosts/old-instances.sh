@@ -15,7 +15,7 @@ exit_if_any_is_mount_point() {
   local directory
   while IFS= read -r directory; do
     if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
-      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
+      die "${status}" "${directory} contains a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi
   done <<<"${directories}"

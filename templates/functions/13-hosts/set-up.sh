@@ -29,7 +29,7 @@ is_set_up_due() {
 
 # If a server that is being removed had backup timers, records in etcd that its replacement needs them too. Earlier
 # releases did not record which servers have timers. If etcd does not say, the server is assumed to match this host.
-record_lost_set_up() {
+record_replacement_needs_timers() {
   local host="$1"
   local state
   if ! is_one_of "${host}" "${SERVERS[@]}"; then return 0; fi
@@ -42,7 +42,7 @@ record_lost_set_up() {
 
 # Records in etcd that this server has backup timers. This is done before the first backup, so that the backup includes
 # that key. On a replacement for a server that had timers, the key stays `pending` until that backup has succeeded.
-record_start_of_set_up() {
+record_timers_wanted() {
   local state
   state=$(get_set_up_state "${HOST}")
   if is_set_up_due "${state}"; then state='pending'; else state='installed'; fi
@@ -51,7 +51,7 @@ record_start_of_set_up() {
 
 # Records in etcd that this server's backup timers were removed on purpose, so that a recovery does not install them
 # again. The timers may be removed while etcd is down, so a failure only causes a warning.
-record_removal_of_set_up() {
+record_timers_removed() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! load_credentials "${DATA_DIR}" || ! save_set_up_state "${HOST}" removed; then
     warn 'could not record that in etcd, so a recovery may install the timers again. Repeat this command once etcd is up'

@@ -26,14 +26,14 @@ send_database_update() {
     info "Sending the update of ${database}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables
-    edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
+    edit_removal_state "${database}" --arg task "${task}" '.update.task = $task'
     get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}" "${watcher}"
   clear_instance_credential_cache "${database}"
   flush_instance_files_after_task "${database}"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
+  edit_removal_state "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
 }
 
 # Exits if a node in the update request is held, that is, blocked from promoting an instance. An update fails unless
@@ -71,7 +71,7 @@ record_pending_update() {
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_database_unreadable "${database}"
   if is_cancelling "${database}"; then cancelling=true; fi
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson cancelling "${cancelling}" \
+  edit_removal_state "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson cancelling "${cancelling}" \
     '.update = {$kind, $after, released: $cancelling}'
 }
 

@@ -87,12 +87,12 @@ delete_database() {
   hosts=$(select_lost_hosts "${hosts}")
   require_hosts_still_down "${hosts}"
   require_unchanged_spec "${database}"
-  delete_host_cleared_records "${hosts}"
+  delete_old_data_set_aside_keys "${hosts}"
   add_to_summary "Dropping: database ${database}"
   record_event deleting database="${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then save_database_restore_request "${database}"; fi
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
+  edit_removal_state "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   delete_instance_etcd_users "${instances}"
   record_closed_nodes "${database}" ''

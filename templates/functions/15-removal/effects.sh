@@ -15,7 +15,7 @@ announce_lost_hosts() {
   done
   if [[ -z "${hosts}" ]]; then return 0; fi
   add_to_summary "Hosts to remove: ${hosts}"
-  add_irreversible_effect "giving up ${hosts//,/, }"
+  add_irreversible_effect "removing ${hosts//,/, }"
 }
 
 announce_dropped_nodes() {

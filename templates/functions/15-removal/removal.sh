@@ -317,7 +317,7 @@ send_host_removal_update() {
   dropped=$(assess_host_removal "${database}" '.dropped[]')
   require_hosts_still_down "${lost_hosts}"
   require_old_machines_off "${lost_hosts}"
-  delete_host_cleared_records "${hosts}"
+  delete_old_data_set_aside_keys "${hosts}"
   add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
   record_event dropping database="${database}" nodes="${nodes}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
@@ -325,7 +325,7 @@ send_host_removal_update() {
   add_to_summary "Dropped: ${dropped//$'\n'/$'\n'Dropped: }"
   record_event dropped database="${database}" nodes="${nodes}"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
-  edit_removal_record "${database}" 'del(.update)'
+  edit_removal_state "${database}" 'del(.update)'
   # Rarely: Spock spells the database's name differently
   fix_misnamed_replication_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
@@ -364,7 +364,7 @@ clear_finished_removal_updates() {
   for database in "${DATABASES[@]}"; do
     update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
     if is_true '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}"; then
-      edit_removal_record "${database}" 'del(.update)'
+      edit_removal_state "${database}" 'del(.update)'
     fi
   done
 }
@@ -381,7 +381,7 @@ remove_host_from_cluster() {
     (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_with_retry_status "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
-    record_lost_set_up "${host}"
+    record_replacement_needs_timers "${host}"
     # Change: etcdctl del plan-recovery/retired/${host}
     run etcdctl_timed del "plan-recovery/retired/${host}"
     # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
@@ -415,7 +415,7 @@ record_remaining_voters() {
   load_databases
   for database in "${DATABASES[@]}"; do
     # shellcheck disable=SC2016  # jq variables
-    edit_removal_record "${database}" --arg voters "${voters}" --arg host "${host}" '.voters = $voters / "\n" - [$host]'
+    edit_removal_state "${database}" --arg voters "${voters}" --arg host "${host}" '.voters = $voters / "\n" - [$host]'
   done
 }
 

@@ -89,7 +89,7 @@ require_comparable_survivors() {
     fi
   done
   if [[ -n "${unknown}" ]]; then
-    die 78 "the surviving nodes of ${unknown//,/, } may hold different rows, and replication will not repair that" \
+    die 78 "the surviving nodes of ${unknown//,/, } may have different rows, and replication will not repair that" \
       "start the nodes that do not answer, then run this script again. To go on regardless, add --accept-divergence ${unknown}"
   fi
 }

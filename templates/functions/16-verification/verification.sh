@@ -169,7 +169,7 @@ compare_rows_where_needed() {
     status=0
     failovers=$(jq -r --arg id "${database}" 'select(.id == $id).failovers[]' <<<"${REPORTS}")
     if [[ -n "${failovers}" ]]; then request_comparison_after_failover "${database}"; fi
-    # When: a node may have missed something
+    # When: a node may have missed commits
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \

@@ -68,7 +68,7 @@ read_current_action() {
 save_addition_progress() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile plan "${SCRATCH}/addition-plan.json" --arg field "${field}" \
+  edit_removal_state "${database}" --slurpfile plan "${SCRATCH}/addition-plan.json" --arg field "${field}" \
     '$plan[0].actions[0][$field]'
 }
 
@@ -100,7 +100,7 @@ add_hosts() {
     info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
     query='force_update=true'
   fi
-  # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
+  # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if patroni.yaml could not be flagged as outdated)
   update_database "${database}" addition "${query}" check_node_copies
   warn_of_lost_service_tokens "${database}"
   save_addition_progress "${database}" record

@@ -55,7 +55,7 @@ def describe_preparations($copies):
       + "generated columns of \(map(.source) | unique_names | names) during the copy"),
     if needs_forced_update then
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
-    else "Marks Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
+    else "Flags Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
 
 def removal: {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,
   details: [.removal.actions[] | .details[]? // .text], record: (.record | del(.update))};
@@ -98,7 +98,7 @@ def completion: copied_nodes as $nodes | {action: "complete", $nodes, is_uncheck
 
 def verification: closed_nodes as $nodes | {action: "verify", $nodes, is_unchecked: is_unchecked($nodes),
   details: [select(.unchecked[0] and (is_unchecked($nodes) | not))
-    | "! --open-node does not name \($nodes - .unchecked | names), so nothing opens unchecked"],
+    | "! --open-node does not name \($nodes - .unchecked | names), so every new node is still checked"],
   text: (if is_unchecked($nodes) then "Leave \($nodes | names) unverified, as --open-node asks"
     else "Verify that \($nodes | names) replicates in both directions" end)};
 

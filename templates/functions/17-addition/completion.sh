@@ -248,7 +248,7 @@ repair_rows_of_copied_nodes() {
   if ((status == 0)); then return 0; fi
   option=$(get_open_node_option "${database}" "${copied}")
   if ((status == 78)); then # the repair script has said what it is waiting for
-    info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To open it without a repair, add ${option}"
+    info "Node ${copied//$'\n'/, } of database ${database} is not complete yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To open it without a repair, add ${option}"
     exit 75
   fi
   die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \

@@ -17,12 +17,12 @@ take_first_backups() {
   for node in ${nodes}; do
     wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task_of["${node}"]}"
     # shellcheck disable=SC2016  # jq variables
-    edit_removal_record "${database}" --arg node "${node}" 'del(.backup_tasks[$node])'
+    edit_removal_state "${database}" --arg node "${node}" 'del(.backup_tasks[$node])'
     require_completed_task "the backup of ${database} ${node}"
     # shellcheck disable=SC2016  # jq variables
-    edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
+    edit_removal_state "${database}" --arg node "${node}" '.first_backups -= [$node]'
   done
-  edit_removal_record "${database}" 'del(.first_backups, .backup_tasks)'
+  edit_removal_state "${database}" 'del(.first_backups, .backup_tasks)'
 }
 
 # Starts a node's first backup, unless an earlier run has done so, and prints the task. While the backup of one node is
@@ -39,7 +39,7 @@ start_first_backup() {
     # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
     task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups${query}" "${directory}/backup.json")
     # shellcheck disable=SC2016  # jq variables
-    edit_removal_record "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
+    edit_removal_state "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
   fi
   echo "${task}"
 }

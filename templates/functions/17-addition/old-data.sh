@@ -7,7 +7,7 @@
 require_old_data_moved_aside() {
   local database="$1" hosts="$2"
   local cleared host
-  cleared=$(list_hosts_cleared_of_old_data)
+  cleared=$(list_hosts_with_old_data_set_aside)
   if is_listed "${HOST}" "${hosts}"; then
     check_pending_instance_cleanup
     if [[ -z "${PENDING_INSTANCE_CLEANUP}" ]]; then cleared+=" ${HOST}"; fi
@@ -49,7 +49,7 @@ cancel_copy_on_old_data() {
   while read -r node host initialized created && [[ -n "${node}" ]]; do
     created=$(date -d "${created}" +%s) || continue
     if ((initialized > created - 60)); then continue; fi
-    delete_host_cleared_records "${host}"
+    delete_old_data_set_aside_keys "${host}"
     cancel_task "${database}" "${path##*/}"
     die 1 "${database}:${node} has started on its old data on ${host}, so its copy cannot finish" \
       'if you need rows that only the old node had, dump them now (see Closed nodes in replacing-hosts.md). Then run this script again, which deletes that data and copies the node'

@@ -134,7 +134,7 @@ open_restored_node() {
   if ! is_true '.update.kind == "opening"' "${SCRATCH}/record.json"; then
     complete_nodes "${database}" "${node}"
   fi
-  known=$(jq -c '.is_restoring = true' <<<"${observation}")
+  known=$(jq -c '.is_restoring_etcd = true' <<<"${observation}")
   plan_addition "${database}" "${known}"
   add_hosts_back_to_database "${database}"
   record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
@@ -291,6 +291,6 @@ record_missing_hosts() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --argjson hosts "${observation}" \
+  edit_removal_state "${database}" --slurpfile missing "${SCRATCH}/missing.json" --argjson hosts "${observation}" \
     '. + $missing[0] | .voters = $hosts.voters | .moved = $hosts.moves'
 }

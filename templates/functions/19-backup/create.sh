@@ -116,7 +116,7 @@ require_member_not_corrupt() {
   local member="$1"
   local alarms
   alarms=$(etcdctl_timed alarm list)
-  if may_be_corrupt "${member}" "${alarms}"; then
+  if may_member_be_corrupt "${member}" "${alarms}"; then
     die 78 "no backup was saved, because etcd has a CORRUPT alarm that may be about the data of ${HOST}" \
       'run bash triage.sh. The earlier backups have been kept'
   fi
@@ -151,7 +151,7 @@ collect_configuration() {
   describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
   if ((size > 8192)); then # a restore reads only that much before the snapshot: see read_archive_head
-    die 78 "certificates and configuration take ${size} KiB, but a backup holds at most 8192 KiB" \
+    die 78 "certificates and configuration take ${size} KiB, but a backup can contain at most 8192 KiB" \
       'remove the large files from before.files or certificates/'
   fi
 }

@@ -1,18 +1,18 @@
 # Checks, as part of the rehearsal, that a lost database node could be rebuilt as a copy of another node. A problem only
 # causes a warning, because the Control Plane can be recovered regardless.
 
-# Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and DOUBTFUL to those in
+# Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and MAYBE_UNREBUILDABLE to those in
 # which that is uncertain. Saves the number of problems in each database for watch.sh.
 check_nodes_can_be_rebuilt() {
   local key database result needs figures=''
-  UNREBUILDABLE='' DOUBTFUL=''
+  UNREBUILDABLE='' MAYBE_UNREBUILDABLE=''
   read_host_records || HOST_RECORDS='[]'
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
     if ! result=$(get_node_rebuild_blockers "${database}"); then
       warn "could not check whether a node of database ${database} could be rebuilt"
-      DOUBTFUL+="${DOUBTFUL:+, }${database}"
+      MAYBE_UNREBUILDABLE+="${MAYBE_UNREBUILDABLE:+, }${database}"
       continue
     fi
     warn_of_node_copy_blockers "${database}" <<<"${result}"
@@ -23,7 +23,7 @@ check_nodes_can_be_rebuilt() {
     if is_true 'any(.blockers[]; .is_blocking)' <<<"${result}"; then
       UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
     elif is_true '.blockers[0]' <<<"${result}"; then
-      DOUBTFUL+="${DOUBTFUL:+, }${database}"
+      MAYBE_UNREBUILDABLE+="${MAYBE_UNREBUILDABLE:+, }${database}"
     elif is_true '.needs[0]' <<<"${result}"; then
       needs=$(jq -r '.needs | join(", ")' <<<"${result}")
       info "Database ${database} can be rebuilt on a host with ${needs}"

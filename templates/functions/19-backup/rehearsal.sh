@@ -140,8 +140,8 @@ finish_rehearsal() {
     warn "a lost node of ${UNREBUILDABLE} could NOT be rebuilt: see the warnings above"
     subject='Its Control Plane'
   fi
-  if [[ -n "${DOUBTFUL}" ]]; then
-    warn "it is not certain that a lost node of ${DOUBTFUL} could be rebuilt: see the warnings above"
+  if [[ -n "${MAYBE_UNREBUILDABLE}" ]]; then
+    warn "it is not certain that a lost node of ${MAYBE_UNREBUILDABLE} could be rebuilt: see the warnings above"
     subject='Its Control Plane'
   fi
   info "${subject} could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"

@@ -9,7 +9,7 @@ describe_facts() {
   hosts=$(describe_hosts)
   uptime=$(get_uptime)
   progress=$(describe_progress)
-  addresses=$(describe_addresses)
+  addresses=$(format_new_addresses)
   # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
   # data is identified by its revision instead.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi

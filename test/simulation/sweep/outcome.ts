@@ -107,7 +107,7 @@ export function isSameResult(usual: Outcome, struck: Outcome): boolean {
 }
 
 const admission =
-  /[Cc]ould not|has changed since the check|command failed|failed(:|$| to start)|did not (succeed|respond|join)|no response to|returned no|does not answer|Not answering yet|timed out|not known until|without reporting an error/mu;
+  /[Cc]ould not|has changed since the restore plan was made|command failed|failed(:|$| to start)|did not (succeed|respond|join)|no response to|returned no|does not answer|Not answering yet|timed out|not known until|without reporting an error/mu;
 
 /** An error that names no cause, but only what is left undone. */
 const leftUndone = /^ERROR: these nodes still have no primary/u;

@@ -37,7 +37,7 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
+  if [[ -n "${old_node}" ]] && ! is_unknown_swarm_node "${old_node}"; then
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
@@ -47,7 +47,7 @@ pin_service() {
 }
 
 # Adds to the effects that the operator confirms: a new Swarm node replaces the host's old one, which is removed.
-announce_node_replacement() {
+announce_swarm_node_replacement() {
   local host="$1"
   announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
@@ -55,7 +55,7 @@ announce_node_replacement() {
 
 # Succeeds only if Docker reports that a Swarm node does not exist, for example because it belonged to an earlier Swarm.
 # After any other error, the node may still exist.
-is_unknown_node() {
+is_unknown_swarm_node() {
   local node="$1"
   local error
   if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
@@ -95,7 +95,7 @@ move_client_service() {
   local old_node image advice
   # Announce the change here too: the preflight checks miss a node that joins later, or if Docker does not answer.
   old_node=$(get_pinned_node "${service}")
-  if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_node_replacement "${host}"; fi
+  if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_swarm_node_replacement "${host}"; fi
   image=$(get_service_image "${service}")
   if [[ "${image}" == *@* ]] && ! is_registry_answering "${image}"; then
     if has_version_tag "${image}" && ! is_registered "${host}"; then
@@ -133,7 +133,7 @@ has_replacement_swarm_node() {
 
 # If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
 # machine is up. Otherwise fails.
-describe_if_node_ready() {
+describe_if_swarm_node_ready() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum

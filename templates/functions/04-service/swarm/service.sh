@@ -183,7 +183,7 @@ start_returning_service() {
   # Swarm starts the service once the start guard's directory exists, unless a rollback has scaled the service to 0.
   replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
   # Rarely: a rollback has scaled it down
-  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
+  # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi

@@ -120,4 +120,4 @@ flag_recovery_in_progress() {
 clear_recovery_in_progress() { run rm -f -- plan-recovery/in-progress; }
 
 # Always fails, because systemd cannot tell whether another machine is up.
-describe_if_node_ready() { false; }
+describe_if_swarm_node_ready() { false; }

@@ -7,4 +7,4 @@ probe_service_start() {
 }
 
 # Always succeeds. Only Swarm can refuse to start a service because it lists the machine as down.
-require_node_up() { return 0; }
+require_swarm_node_up() { return 0; }

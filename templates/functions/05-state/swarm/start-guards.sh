@@ -5,7 +5,7 @@ block_start_of_old_servers() {
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
     if ! is_registered "${host}"; then continue; fi
-    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
+    # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
     block_start_until_recovered "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
   done
 }

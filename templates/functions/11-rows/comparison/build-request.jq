@@ -10,9 +10,9 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
   losses: [.losses[] | select($is_accepting | not) | .origin_id = $addresses[.origin].id],
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
   earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
-    (select($has_new_notes) | "may lack rows, according to a full-comparison flag"),
+    (select($has_new_notes) | "may lack rows, according to a saved warning"),
     # A comparison result saved by plan 0.4 or earlier does not say which node lacks rows, so any node may.
-    ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
+    ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another node in an earlier comparison"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
 # Shorten long lists, because this JSON must fit into one argument of psql. The table name "*" stands for every
 # compared table.

@@ -10,7 +10,7 @@ def describe_choice: "    --approve \(.id)   " + if .source == null then
     "leave it as it is" + if .is_open_ended then ", however many of its rows differ by then (open-ended)" else "" end
   elif .counts == [] then "\(.source) is right: "
     + if .is_open_ended then "update any row of it that differs by then (open-ended)"
-      else "compare the busy rows in a pause, and ask again if they differ" end
+      else "pause the writes, compare the changing rows, and ask again if they differ" end
   else "\(.source) is right: change \(.counts | describe_by_node)"
     + if .is_open_ended then ", and update any other row of it that differs by then (open-ended)" else "" end end;
 def describe_first_choice: .complete as $complete | .proposal

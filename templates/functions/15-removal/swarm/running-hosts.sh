@@ -2,5 +2,5 @@
 # Swarm node is ready. A replacement machine cannot be mistaken for it, because it joins as a different Swarm node.
 describe_running_old_machine() {
   local host="$1"
-  describe_if_node_ready "${host}" || true
+  describe_if_swarm_node_ready "${host}" || true
 }

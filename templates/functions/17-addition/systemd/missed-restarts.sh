@@ -12,7 +12,7 @@ restart_nodes_and_retry_update() {
   for ((attempt = 0; attempt < node_count; attempt++)); do
     if ! is_true '.status == "failed"' "${SCRATCH}/task.json"; then return 0; fi
     if ! restart_closed_instances "${database}"; then return 0; fi
-    # Change: POST ${RECOVERY_API}/v1/databases/${database} (repeats the opening)
+    # Change: POST ${RECOVERY_API}/v1/databases/${database} (repeats the update that opens the new nodes)
     send_database_update "${database}" opening ''
   done
 }
@@ -23,7 +23,7 @@ restart_nodes_and_retry_update() {
 restart_closed_instances() {
   local database="$1"
   local instance url
-  poll_until "${DEADLINE_FRESH}" "a pending restart after the failed opening of ${database}" yes \
+  poll_until "${DEADLINE_FRESH}" "a pending restart after the failed attempt to open the new nodes of ${database}" yes \
     probe_pending_port_restarts "${database}" || return
   while read -r instance url; do
     info "Restarting ${instance}, which is not listening on its own port yet"

@@ -105,7 +105,7 @@ collect_stack_dependencies() {
   local stack listing
   local -a paths
   stack=$(read_stack_file "${directory}/stack.yaml")
-  listing=$(list_stack_files "${stack}")
+  listing=$(list_files_needed_by_stack "${stack}")
   mapfile -t paths <<<"${listing}"
   copy_files_into_backup "${directory}" "${paths[@]}"
   listing=$(list_stack_external_resources "${stack}" | paste -sd ,)
@@ -162,7 +162,7 @@ require_recoverable_swarm() {
   role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
   if [[ "${role}" == 'active:false' ]]; then return; fi
   require_swarm_manager
-  require_swarm_safe_to_reinit
+  require_safe_to_force_new_cluster
 }
 
 # Prints the Swarm's row in the fault tolerance table (see list_failure_impact), given the API's list of hosts. A
