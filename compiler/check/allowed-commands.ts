@@ -27,7 +27,7 @@ const harmlessUses = [
   /^etcdctl --dial-timeout \S+ --command-timeout \S+ (get |txn -w json$)/u,
   /^curl(?= )(?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|--json|-F|--form)))/u,
   // The processes are those that the script has started, so their IDs are never literal.
-  /^kill( -(\w+|-))?( -?\?)+$/u,
+  /^kill( -(\w+|-))?( -?\??)+$/u,
   /^bash -c <\/dev\/tcp\/\S+ \S+ \S+$/u,
   /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 \?)$/u,
   /^(jq|openssl|tar|\S*\?) (--)?version$/u,

@@ -10,11 +10,11 @@ probe_old_cluster() {
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
   done
-  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d') || return
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
   if [[ -z "${answers}" ]]; then return 0; fi
-  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}") || return
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
   if [[ -z "${found}" ]]; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # a host may have joined just now
+  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
   while read -r host state; do
     if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
   done <<<"${found}"

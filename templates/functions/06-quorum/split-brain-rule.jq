@@ -1,14 +1,14 @@
-# The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists servers as
-# in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and `reportsNoLeader` if it
-# has said that it has no leader.
+# The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
+# servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
+# `reportsNoLeader` if it has said that it has no leader.
 
-# Lists the servers outside $cluster (its `voters`, and its `clusterId` if that is known) that have a leader of their own
-# (`serving`), or may have one (`unknown`). A member that answers only on its peer port has either restarted without a
-# leader or is slow. It can have a leader only if a majority of its voting members is up.
+# Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
+# $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
+# either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
 def find_other_cluster($cluster):
   map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
     else .id | IN($cluster.voters[]) | not end))
   | ids_in("serving", "running", "unknown") as $up
   | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
-    {serving: ids_in("serving"),
-     unknown: map(select(.state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority)).id)};
+    def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
+  {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};

@@ -89,7 +89,7 @@ def primary_rules($db):
 def replica_rules($primary):
   .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
     rule("replica-diverged"; "broken"; $is_contained == false;
-      "\(.id) has commits that its primary \($primary.id) lacks"; "see Databases in the manual")
+      "\(.id) has commits that its primary \($primary.id) lacks"; "see Other findings in databases.md")
       + {is_final: true, note: "\(.id) had commits that its primary \($primary.id) lacked"},
     rule("replica-delayed"; "excused"; .state.replay_wait == "RecoveryApplyDelay" and $has_caught_up == false;
       "\(.id) is delayed by recovery_min_apply_delay"; "it can be verified only without that setting"),
