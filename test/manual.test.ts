@@ -43,12 +43,20 @@ function findBrokenLinks(files: Files): readonly string[] {
   );
 }
 
+/** Splits a page at its second-level headings. The path of each section is the link that leads to it. */
+function splitIntoSections({ path, text }: Files[number]): Files {
+  return text.split(/^(?=## )/mu).map((section) => {
+    const title = /^## (.*)/u.exec(section)?.[1];
+    return { path: title === undefined ? path : `${path}#${toAnchor(title)}`, text: section };
+  });
+}
+
 test('the README and the manual link only to pages that are installed', () => {
   expect(findBrokenLinks([readme, read('CHANGELOG.md'), ...pages])).toEqual([]);
 });
 
 test("the README's figures are those of the manual's measurements", () => {
-  const { text } = read('templates/manual/measurements.md');
+  const { text } = read('templates/manual/versions.md');
   const measured = [...text.matchAll(/\| ([\d.]+) s +\|$/gmu)];
   const repeated = [...readme.text.matchAll(/\| (\d+) s +\|$/gmu)];
   const toSeconds = ([, figure]: RegExpExecArray) => Math.round(Number(figure));
@@ -68,6 +76,14 @@ test('the index lists every page', () => {
   expect(unlisted.map(({ path }) => path)).toEqual(['templates/manual/README.md']);
 });
 
+test("the overview defines plan's 15 terms, and no others", () => {
+  const { text } = read('templates/manual/how-it-works.md');
+  const [, ...terms] = [...text.matchAll(/\*\*(.+?)\*\*/gu)].map(([, term]) => term);
+  expect(terms.join(', ')).toBe(
+    'inventory, bundle, rehearsal, drill, recovery host, reattach, replace, retire, restore plan, phase, set aside, hold, quarantine, start guard, closed node',
+  );
+});
+
 test('plan --help names the index', () => {
   let help = '';
   createProgram()
@@ -83,10 +99,17 @@ test('plan --help names the index', () => {
 describe.each(['before-the-incident', 'systemd'])('the bundle %s', async (example) => {
   const files = await bundleOf(example);
 
-  test("has the operator's pages, and no broken link", () => {
-    const paths = files.map(({ path }) => path);
-    expect(paths).toEqual(expect.arrayContaining(['manual/incident.md', 'manual/databases.md']));
-    expect(paths.includes('manual/systemd.md')).toBe(example === 'systemd');
+  test('has every page for its orchestrator, in both formats', () => {
+    const missing = pages
+      .map(({ path }) => path.replace('templates/', ''))
+      .flatMap((path) => [path, path.replace(/md$/u, 'html')])
+      .filter((wanted) => !files.some(({ path }) => path === wanted));
+    expect(missing).toEqual(
+      example === 'systemd' ? [] : ['manual/systemd.md', 'manual/systemd.html'],
+    );
+  });
+
+  test('has no broken link', () => {
     expect(findBrokenLinks(files)).toEqual([]);
   });
 
@@ -104,8 +127,7 @@ describe.each(['before-the-incident', 'systemd'])('the bundle %s', async (exampl
     expect(links.filter((link) => !targets.includes(link))).toEqual([]);
     const reached = links.map((link) => posix.basename(link).replace(/#.*/u, ''));
     const names = documents.map(({ path }) => posix.basename(path));
-    // The review leads to the page about testing.
-    expect(names.filter((name) => ![...reached, 'testing.html'].includes(name))).toEqual([]);
+    expect(names.filter((name) => !reached.includes(name))).toEqual([]);
   });
 
   test('accepts every option that the manual shows with a script', () => {
@@ -129,7 +151,12 @@ describe('against the scripts', async () => {
   const code = [
     ...new Set(scripts.flatMap(({ text }) => text.replaceAll('\\\n', '').split('\n'))),
   ].join('\n');
-  const recipes = pages.filter(({ text }) => /^\d\. On host-\d/mu.test(text));
+  const hasSteps = ({ text }: Files[number]) => /^\d\. On host-\d/mu.test(text);
+  const recipes = pages.flatMap(splitIntoSections).filter(hasSteps);
+  // These pages have steps too, but lead up to a recovery, follow one, or serve a healthy cluster.
+  const otherPages =
+    /\/(?:incident|afterwards|maintenance|secrets|unattended|backups|monitoring|review)\.md/u;
+  const incidentRecipes = recipes.filter(({ path }) => !otherPages.test(path));
 
   /** Says what is wrong with a command, given the options in its script's help. */
   function findFault(command: string): string | undefined {
@@ -159,9 +186,11 @@ describe('against the scripts', async () => {
     expect(findFault(command)).toBe(fault);
   });
 
-  const remedies = pages.filter(({ path }) => /\/(?:errors|databases)\.md$/u.test(path));
+  const pagesWithCommands = pages.filter(
+    (page) => hasSteps(page) || page.path.endsWith('/errors.md'),
+  );
 
-  test.each([...recipes, ...remedies])('every command of $path can be pasted', ({ text }) => {
+  test.each(pagesWithCommands)('every command of $path can be pasted', ({ text }) => {
     const commands = text.match(/(?<=^ *|`)bash [^`\n]+/gmu) ?? [];
     expect(commands).not.toEqual([]);
     expect(commands.flatMap((command) => findFault(command) ?? [])).toEqual([]);
@@ -172,27 +201,24 @@ describe('against the scripts', async () => {
     expect(steps.filter((step) => !/^\d\. On (?:host-\d|any host)/u.test(step))).toEqual([]);
   });
 
-  test.each(recipes)('$path says what cannot be undone', ({ path, text }) => {
-    const [recipe = ''] = text.split('\n## ');
-    if (/(?:incident|recovery-host|afterwards)\.md$/u.test(path)) return;
-    expect(recipe).toContain('**Point of no return:**');
+  test.each(incidentRecipes)('$path says what cannot be undone', ({ text }) => {
+    expect(text).toContain('**Point of no return:**');
   });
 
   test('the first page leads to every recipe', () => {
     const { text } = read('templates/manual/incident.md');
-    const unlinked = recipes
-      .map(({ path }) => posix.basename(path))
-      .filter((name) => !text.includes(`(${name})`));
-    expect(unlinked).toEqual(['afterwards.md', 'incident.md']);
+    const links = incidentRecipes.map(({ path }) => posix.basename(path));
+    expect(links).toContain('replacing-hosts.md#retire-a-host');
+    expect(links.filter((link) => !text.includes(`(${link})`))).toEqual([]);
   });
 
   test('the page of errors quotes only messages and options that the scripts have', () => {
-    const { text } = read('templates/manual/errors.md');
+    const [text = ''] = read('templates/manual/errors.md').text.split('## How the scripts behave');
     const messages = text.match(/(?<=^\| )`.*?`(?= +\|)/gmu) ?? [];
     const phrases = messages.flatMap((cell) => cell.slice(1, -1).split(/`, `|\.\.\./u));
     expect(messages.length).toBeGreaterThan(25);
     expect(phrases.filter((phrase) => !code.includes(phrase))).toEqual([]);
-    const options = text.match(/(?<=`)--[a-z-]+/gu) ?? [];
+    const options = read('templates/manual/errors.md').text.match(/(?<=`)--[a-z-]+/gu) ?? [];
     expect(options.filter((flag) => !code.includes(`#   ${flag} `))).toEqual([]);
   });
 

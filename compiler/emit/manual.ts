@@ -1,4 +1,4 @@
-// Emits the pages of the manual that an operator needs on a host without plan or a network, as Markdown and as HTML.
+// Emits the manual as Markdown and as HTML, for an operator on a host that has neither plan nor a network.
 
 import type { Plan } from '../plan/ir.ts';
 import { renderHtml } from './render.ts';
@@ -6,27 +6,12 @@ import { buildPolicy, convertPage } from './runbook/page.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
-/** These pages are left out of bundles, because they describe work on the machine where plan is installed. */
-const workstationPages = [
-  'README.md',
-  'set-up.md',
-  'review.md',
-  'practice.md',
-  'zones.md',
-  'post-mortem.md',
-  'limits.md',
-  'inventory.md',
-  'measurements.md',
-  'versions.md',
-];
-
 export function emitManual({ cluster }: Plan, templates: Templates): readonly EmittedFile[] {
-  const omitted =
-    cluster.orchestrator === 'systemd' ? workstationPages : [...workstationPages, 'systemd.md'];
+  const isSystemd = cluster.orchestrator === 'systemd';
   return templates.manual
-    .filter(({ name }) => !omitted.includes(name))
+    .filter(({ name }) => isSystemd || name !== 'systemd.md')
     .flatMap(({ name, text }) => {
-      const markdown = unlinkPages(text, omitted);
+      const markdown = isSystemd ? text : unlinkSystemdPage(text);
       const html = renderPage(markdown, templates);
       return [
         { path: `manual/${name}`, mode: 0o644, text: markdown },
@@ -45,9 +30,7 @@ function renderPage(markdown: string, templates: Templates): string {
   });
 }
 
-/** Replaces each link to one of the given pages with its plain text, so that the bundle has no broken links. */
-function unlinkPages(markdown: string, pages: readonly string[]): string {
-  return markdown.replace(/\[([^\]]+)\]\(([^)#]+)[^)]*\)/gu, (link, text: string, page: string) =>
-    pages.includes(page) ? text : link,
-  );
+/** Replaces each link to systemd.md with its plain text, because a bundle for Swarm lacks that page. */
+function unlinkSystemdPage(markdown: string): string {
+  return markdown.replace(/\[([^\]]+)\]\(systemd\.md[^)]*\)/gu, '$1');
 }

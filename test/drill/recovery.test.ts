@@ -1,8 +1,9 @@
 // The whole recoveries that run before every commit.
 
+import { readFileSync } from 'node:fs';
 import { test } from 'vitest';
 import { expectRecovery } from './play.ts';
-import { renderSampleIncident } from './sample-incident.ts';
+import { insertSampleIncident } from './sample-incident.ts';
 
 const fromTriage = /# bash triage.sh\nQuorum lost.*The recovery is finished/su;
 
@@ -13,9 +14,9 @@ test.concurrent("a cluster on Swarm is recovered, as in the manual's sample inci
   const output = await expectRecovery('three-servers-two-lost', 'return');
   expect(output).toMatch(fromTriage);
   expect(output).toContain('if the image registry does not answer');
-  await expect(renderSampleIncident(output)).toMatchFileSnapshot(
-    '../../templates/manual/sample-incident.md',
-  );
+  const path = '../../templates/manual/servers-return.md';
+  const page = readFileSync(new URL(path, import.meta.url), 'utf8');
+  await expect(insertSampleIncident(page, output)).toMatchFileSnapshot(path);
 });
 
 test.concurrent('a cluster on systemd is recovered', async ({ expect }) => {

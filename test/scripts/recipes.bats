@@ -3,22 +3,27 @@
 # to the operator: power, new machines, files and answers.
 load case
 
-# open_recipe NAME [BUNDLE] builds the world of a bundle that was compiled before the incident.
+# open_recipe PAGE[#TITLE] [BUNDLE] reads the recipe in that section, or else the one that begins the page. It builds
+# the world of a bundle that was compiled before the incident.
 open_recipe() {
-  recipe="${BATS_TEST_DIRNAME}/../../templates/manual/$1.md"
+  local page title
+  IFS='#' read -r page title <<<"$1"
+  recipe=$(awk -v title="${title}" '/^## / { section = substr($0, 4) } section == title' \
+    "${BATS_TEST_DIRNAME}/../../templates/manual/${page}.md")
+  [[ -n "${recipe}" ]] || fail "the manual has no recipe $1"
   build_world "${2:-before-the-incident}"
 }
 
 # get_block STEP LANGUAGE prints that code block of a step.
 get_block() {
-  sed -n "/^$1\. /,/^[0-9#]/p" "${recipe}" | sed -n "/^ *\`\`\`$2\$/,/^ *\`\`\`\$/{/\`\`\`/!s/^ *//p}"
+  sed -n "/^$1\. /,/^[0-9#]/p" <<<"${recipe}" | sed -n "/^ *\`\`\`$2\$/,/^ *\`\`\`\$/{/\`\`\`/!s/^ *//p}"
 }
 
 # follow STEP [ANSWER...] runs the step's command on its host, and expects the output that the step shows.
 # Every question after these answers gets a yes.
 follow() {
   local step="$1" host command line
-  host=$(sed -n "s/^${step}\. On \(host-[0-9]\).*/\1/p" "${recipe}")
+  host=$(sed -n "s/^${step}\. On \(host-[0-9]\).*/\1/p" <<<"${recipe}")
   command=$(get_block "${step}" sh)
   type_on "${host}" "${bundle}/${command#bash }" "${@:2}" yes yes yes yes yes
   [[ "${status}" == "${EXPECTED_STATUS:-0}" ]] || fail "step ${step} ended with ${status}: ${output}"
@@ -61,7 +66,7 @@ get_token() {
 
 # bats test_tags=exhaustive
 @test "recipe: retire a host" {
-  open_recipe retiring-a-host
+  open_recipe 'replacing-hosts#Retire a host'
   follow 2 return retire host-2 host-3
   follow 3
   follow 4 retire host-3
@@ -70,7 +75,7 @@ get_token() {
 
 # bats test_tags=exhaustive
 @test "recipe: reattach a server" {
-  WORLD_INTACT=yes open_recipe broken-server
+  WORLD_INTACT=yes open_recipe 'one-server-down#Reattach a broken server'
   stop_container host-3
   follow 2 reattach
   follow 3
@@ -98,7 +103,7 @@ lose_quorum_after_backup() {
 # bats test_tags=exhaustive
 @test "recipe: rebuild the site" {
   local home="${WORLD}/disk/host-1/root"
-  WORLD_INTACT=yes open_recipe whole-site
+  WORLD_INTACT=yes open_recipe 'damaged-data#Rebuild the site'
   lose_quorum_after_backup
   age-keygen -o "${home}/backup.key" 2>/dev/null
   age --encrypt --identity "${home}/backup.key" -o "${home}/backup.tar.age" "${home}/backup.tar"
@@ -111,7 +116,7 @@ lose_quorum_after_backup() {
 # bats test_tags=exhaustive
 @test "recipe: new addresses" {
   compile_variant with-stack-file before-the-incident '.swarm.stackFile = "/root/stack.yaml"'
-  open_recipe new-addresses with-stack-file
+  open_recipe 'servers-return#New addresses' with-stack-file
   move_machine host-1 host-2
   follow 2 return return host-1 host-2 host-3
   follow 3 yes "$(get_token host-2)"

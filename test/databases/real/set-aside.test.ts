@@ -7,10 +7,11 @@ import { expect, test } from 'vitest';
 import { asPostgresUser, programs, startNodes } from './nodes.ts';
 
 const page = readFileSync(
-  new URL('../../../templates/manual/set-aside.md', import.meta.url),
+  new URL('../../../templates/manual/no-primary.md', import.meta.url),
   'utf8',
 );
-const [, start, exportRows, stop, compare, insert] = page.match(/(?<=```\w+\n)[^`]+/gu) ?? [];
+const [, section = ''] = page.split('\n## Rows that were set aside\n');
+const [, start, exportRows, stop, compare, insert] = section.match(/(?<=```\w+\n)[^`]+/gu) ?? [];
 
 test('the rows that only a crashed instance has reach the primary, and its directory is not changed', async () => {
   const nodes = await startNodes('n1', 'n2');

@@ -16,9 +16,10 @@ type RecipeStep = {
 /** The host that the recipes call the survivor. */
 export const recipeSurvivor = 'host-1';
 
-/** Returns the steps that have a command. */
+/** Returns the steps that have a command, of the recipe that begins a page. Later sections have other recipes. */
 function parseRecipe(markdown: string): readonly RecipeStep[] {
-  return markdown.split(/^(?=\d+\. |#)/mu).flatMap((step) => {
+  const [recipe = ''] = markdown.split(/^## /mu);
+  return recipe.split(/^(?=\d+\. )/mu).flatMap((step) => {
     const readBlock = (language: string) =>
       new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'su').exec(step)?.[1]?.trim().split(/\n */u) ??
       [];
