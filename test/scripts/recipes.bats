@@ -124,6 +124,22 @@ lose_quorum_after_backup() {
 }
 
 # bats test_tags=exhaustive
+@test "recipe: end a split brain" {
+  compile_variant unguarded before-the-incident '.orchestrator = "systemd" | del(.swarm)'
+  open_recipe 'partition#Split brain' unguarded
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  switch_on host-2
+  switch_on host-3
+  assert_file_contains "${WORLD}/violations" 'split brain'
+  rm -- "${WORLD}/violations"
+  EXPECTED_STATUS=78 follow 1
+  follow 2
+  recovered host-3 'Log in to host-1'
+  recovered host-1 'The recovery is finished'
+  assert_voters host-1 host-2 host-3
+}
+
+# bats test_tags=exhaustive
 @test "recipe: roll back" {
   open_recipe rollback
   save_data_tree host-1
