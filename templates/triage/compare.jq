@@ -57,7 +57,7 @@ def rank_hosts:
   | map(all(.raftIndex != null) as $comparable | to_entries
       | sort_by(if $comparable then -.value.raftIndex else 0 end, .value.host != $preferred, .key)[].value);
 
-def is_cluster_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
+def is_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
 def is_damaged: .checksum == "bad" or .kind == "broken";
 
 # Describes what would be lost by restoring this host's data, or this backup, instead of $best, which has the newest
@@ -140,7 +140,7 @@ def collection_notes($reports):
 
 # Points out a backup that could not be verified, if it might have the newest data. Such a backup is never recommended.
 def unverified_backup_note($best):
-  select((is_cluster_verified or is_damaged | not) and (.revision == null or $best.revision == null or .revision > $best.revision))
+  select((is_verified or is_damaged | not) and (.revision == null or $best.revision == null or .revision > $best.revision))
   | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "
     + if .kind == "encrypted" then "--identity KEYFILE there" else "--limit 60 there" end;
 
@@ -171,7 +171,7 @@ map(validate_file) as $files
 | ($hosts | rank_hosts) as $ranking
 | [$reports[] | select(.host | IN($without[]) | not) | .host as $host | .snapshots[]?
     | . + {$host, lastWrite: .written}] as $backups
-| ($backups | map(select(is_cluster_verified)) | unique_by([-.revision, .host, .path])) as $verified
+| ($backups | map(select(is_verified)) | unique_by([-.revision, .host, .path])) as $verified
 | [$verified[] | select($ranking == [] or .revision > $ranking[0].revision)][0] as $best_backup
 # If only one host has data and there is no verified backup, recommend that host even without its revision.
 | ([$hosts[] | select((.state | IN("stopped", "unread")) or (.state != "absent" and .reachable))]

@@ -162,7 +162,7 @@ const run = describeObject({
   voters: [text, 'A line with the name and the client URLs of each voting member.'],
   has_new_voters: [flag, 'A running Patroni may not have asked etcd for all of them yet.'],
   restart: [text, 'How to restart the instance INSTANCE.'],
-  is_restored_from_backup: [flag, 'etcd was restored from a backup.'],
+  is_from_backup: [flag, 'etcd was restored from a backup.'],
   failed_before: [names, 'The databases and instances that had failed before the recovery.'],
   approved: [names, 'The IDs of --approve.'],
   compared: [names, 'The databases whose rows the operator wants compared.'],

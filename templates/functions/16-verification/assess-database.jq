@@ -26,7 +26,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 # only the health rules above.
 | (.run.purpose == "verdict") as $is_verdict
 | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
-| [(select($is_verdict) | rule("deleted"; "broken"; .run.is_restored_from_backup and .instances != {}
+| [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
       and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
     "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
   $health[], (select($is_verdict) | unfinished_rules)] as $basics

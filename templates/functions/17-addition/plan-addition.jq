@@ -21,7 +21,7 @@ def transition($stage; condition; action):
 | (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again
 | .actions = [] | .transition = 0
 | if .last_transition == 0 and ($cannot_add_again or ($awaited_hosts != [] and half_added_hosts != [])) then .
-  elif .is_restoring_etcd then
+  elif .is_restoring then
     transition("restored"; needs_opening; opening)
   else .
     #            stage       condition                                               action

@@ -134,7 +134,7 @@ open_restored_node() {
   if ! is_true '.update.kind == "opening"' "${SCRATCH}/record.json"; then
     complete_nodes "${database}" "${node}"
   fi
-  known=$(jq -c '.is_restoring_etcd = true' <<<"${observation}")
+  known=$(jq -c '.is_restoring = true' <<<"${observation}")
   plan_addition "${database}" "${known}"
   add_hosts_back_to_database "${database}"
   record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
