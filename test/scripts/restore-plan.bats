@@ -213,7 +213,7 @@ edit_plan() {
   assert_ended 78
   assert_equal "$(changes)" ''
   recover host-1 --yes --plan "${saved}" "${fenced[@]}"
-  assert_ended 3
+  assert_ended 0
   assert_line --partial 'Promoting app-n1-host1'
 }
 
