@@ -1,10 +1,10 @@
-// Finds the functions in bash source, and those that a piece of bash reaches.
+// Finds the functions that bash source defines, and the functions that a piece of bash calls, directly or indirectly.
 
 import { flatten, type Outline, once, parseOutline } from './syntax.ts';
 
 /** What a piece of bash depends on. */
 export interface References {
-  /** Unquoted command names and arguments, by which a function is called or passed on, and the `SQL_` variables. */
+  /** The words that may name a function: unquoted command names and arguments. Also the `SQL_` variables it uses. */
   readonly words: ReadonlySet<string>;
   /** Upper-case variables. */
   readonly variables: ReadonlySet<string>;
@@ -22,10 +22,13 @@ export interface BashFunction extends References {
 /** The first line of a variable that library.ts makes of an SQL file. The text ends with the line `SQL`. */
 const sqlDefinition = /^IFS= read -rd '' (SQL_\w+) <<'SQL'/u;
 
-/** The outline of each function that has been parsed, by its text. Most functions are in many scripts. */
+/** Caches the outline (the simplified syntax tree) of each function by its text. Most functions are in many scripts. */
 const outlines = new Map<string, Outline>();
 
-/** The outline of any piece of bash. Its offsets may refer to the file that a function came from. */
+/**
+ * Returns the simplified syntax tree of a piece of bash. For a cached function, the offsets refer to the file in which
+ * that function was first parsed.
+ */
 export function getOutline(code: string): readonly Outline[] {
   const known = outlines.get(code);
   return known === undefined ? parseOutline(code) : [known];
@@ -83,7 +86,7 @@ function collectReferences(outline: readonly Outline[], code: string): Reference
   };
 }
 
-/** The functions of a library that these words reach, directly or indirectly, in library order. */
+/** Returns the library functions that these words name, and all that those functions call, in library order. */
 export function selectFunctions(
   library: readonly BashFunction[],
   words: Iterable<string>,

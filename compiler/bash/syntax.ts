@@ -1,4 +1,5 @@
-// Reduces bash to the outline that the compiler and the tests analyze. No other module parses bash.
+// Parses bash into an outline: a simplified syntax tree that the compiler and the tests analyze. No other module parses
+// bash.
 
 import {
   type Assignment,
@@ -34,14 +35,14 @@ export type Outline =
   | (Span & { readonly kind: 'loop'; readonly variable: string; readonly words: readonly Word[] })
   | (Span & {
       readonly kind: 'command';
-      /** The name and the arguments. Empty if it only assigns. */
+      /** The command's name and arguments. Empty if the command only assigns variables. */
       readonly words: readonly Word[];
       readonly assignments: readonly Assignment[];
     })
   | (Span & { readonly kind: 'output'; readonly target: Word })
   | (Span & { readonly kind: 'word'; readonly text: string });
 
-/** The linker asks several questions about one source in a row, so the latest outline is kept. */
+/** Caches the latest result, because the same source is usually analyzed several times in a row. */
 export const parseOutline = memoizeLast((source): readonly Outline[] => {
   const lines = source.split('\n');
   const getPosition = createLocator(lines);
@@ -61,11 +62,11 @@ export const parseOutline = memoizeLast((source): readonly Outline[] => {
     return children;
   };
 
-  /** Adds the node to `siblings`. A node that the outline has no kind for adds its children instead. */
+  /** Converts a syntax node, and adds it to `siblings`. If the outline has no such kind of node, adds its children. */
   const convert = (node: SyntaxNode, siblings: Outline[]): void => {
     const { pos: start, end } = node;
     if (node.type === 'Function') {
-      // Splitting a script into its functions does not need their bodies.
+      // The children are converted on demand, because splitting a script into functions does not need their bodies.
       const getChildren = once(() => convertChildren(node));
       siblings.push({
         kind: 'function',

@@ -92,7 +92,7 @@ async function compareWithExisting(
   return { exit: 0, diagnostics: [], result, ...shown };
 }
 
-/** Reports a bundle from another release with one diagnostic, because every one of its files would differ. */
+/** Returns one diagnostic if another release compiled the bundle, instead of reporting that every file differs. */
 function checkRelease(directory: string): Diagnostic | null {
   const plan = findPlan(directory)?.plan;
   if (plan === undefined) return null;

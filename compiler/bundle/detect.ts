@@ -69,7 +69,7 @@ export function findEnclosingBundle(path: string): string | null {
       if (folder === dirname(folder)) return null;
     }
   } catch {
-    // The write that follows reports the error.
+    // Ignore the error here, because the caller is about to write to this path and will report it then.
     return null;
   }
 }

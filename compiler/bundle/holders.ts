@@ -5,7 +5,7 @@ import { getScriptHost } from '../plan/jobs.ts';
 /** Maps each script path to the host it runs on. */
 export type ScriptHosts = ReadonlyMap<string, string>;
 
-/** Who needs a file. */
+/** Which archives contain a file of the bundle. */
 export type Holder =
   | { readonly kind: 'everyone' }
   /** Only the complete archive contains the file. */
@@ -13,7 +13,10 @@ export type Holder =
   /** Only bundles of earlier releases have documents, which every server gets. */
   | { readonly kind: 'script' | 'document'; readonly host: string };
 
-/** A host gets everything but the folders of other hosts, and the audit's copy of the code. */
+/**
+ * Maps each file to the archives that contain it. A host's archive has everything except the folders of other hosts and
+ * AUDIT.html, which repeats the code.
+ */
 export function mapHolders(paths: readonly string[]): ReadonlyMap<string, Holder> {
   const getHolder = (path: string): Holder => {
     const host = getScriptHost(path);

@@ -11,7 +11,7 @@ export const manifestName = 'SHA256SUMS';
 /** The detached signature, which the manifest cannot list. */
 export const signatureName = `${manifestName}.sig`;
 
-/** The summary of a bundle that a team commits. */
+/** The file that summarizes a bundle. A team commits it to version control, to review later changes. */
 export const lockName = 'bundle.lock';
 
 /** Files are produced on demand, so that memory does not grow with the number of hosts. */
@@ -33,7 +33,7 @@ export function formatManifest(sums: readonly ManifestEntry[]): string {
   return sorted.map((each) => `${each.sha256}  ${each.path}\n`).join('');
 }
 
-/** The last line of bundle.lock. */
+/** Returns the digest of the bundle's other files, which is written on the last line of bundle.lock. */
 export function digestOtherFiles(sums: readonly ManifestEntry[]): string {
   return `files sha256:${sha256(formatManifest(sums.filter(({ path }) => path !== lockName)))}`;
 }
@@ -54,7 +54,10 @@ function staysInside(path: string): boolean {
   return path.split('/').every((part) => part !== '' && part !== '.' && part !== '..');
 }
 
-/** Detects a text-mode copy, which would otherwise be reported as a mismatch in every file. */
+/**
+ * Detects a bundle whose line endings were converted when it was copied. Otherwise every file would be reported as a
+ * checksum mismatch.
+ */
 export function checkLineEndings(name: string, manifest: string): Diagnostic | null {
   if (!manifest.includes('\r\n')) return null;
   return createDiagnostic('BUN045', name, {

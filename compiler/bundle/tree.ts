@@ -21,7 +21,7 @@ export function listEntries(root: string, below = ''): readonly string[] {
     .sort();
 }
 
-/** Treats a path below a regular file as missing. */
+/** Like lstat, but returns undefined if the path does not exist, even if that is because a parent is a regular file. */
 function tryLstat(path: string): Stats | undefined {
   try {
     return lstatSync(path, { throwIfNoEntry: false });

@@ -1,4 +1,4 @@
-// The commands that the check script may run. Whatever is not listed here counts as a change.
+// The commands that check.sh, which must be read-only, may run. Any other command counts as a change to the host.
 
 /** Stands for a value that is known only at run time. */
 export const unknown = '?';
@@ -16,14 +16,15 @@ const harmlessCommands = new Set(
 
 const inScratch = String.raw`${scratch}(?!\S*\.\.)\S*`;
 
-/** The uses of other commands that only read, or that write only to the scratch directory. */
+/** Patterns for other commands, with the arguments that make them read-only or limit them to the scratch directory. */
 const harmlessUses = [
   /^docker (info|ps|inspect|stack config|(node|service|image|\?) (ls|inspect|ps))\b/u,
   /^systemctl show /u,
   /^(dpkg-query --show|rpm --query|ip -o route get) /u,
   /^ip -o address$/u,
   /^etcdutl snapshot status /u,
-  // What a transaction does is not in its arguments. The check has one, and sends it only to the etcd on its scratch copy.
+  // `txn` reads its requests from stdin, so the arguments do not show whether it writes. It is allowed because check.sh
+  // sends its only transaction to a temporary etcd that runs on a scratch copy of the data.
   /^etcdctl --dial-timeout \S+ --command-timeout \S+ (get |txn -w json$)/u,
   /^curl(?= )(?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|--json|-F|--form)))/u,
   // The processes are those that the script has started, so their IDs are never literal.

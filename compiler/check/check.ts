@@ -1,4 +1,4 @@
-// Runs `bash -n` and ShellCheck on a staged bundle, and proves that its check script is read-only.
+// Runs `bash -n` and ShellCheck on a bundle before it is published, and verifies that its check.sh is read-only.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { getScriptRole } from '../plan/jobs.ts';
@@ -14,7 +14,7 @@ export interface Checks {
   readonly shellcheck: string | null;
   readonly required: boolean;
   readonly progress: (doing: string) => void;
-  /** Prints a line that stays, whether or not there is a terminal. */
+  /** Prints a permanent line, unlike the progress line, which is overwritten and appears only on a terminal. */
   readonly announce?: (line: string) => void;
 }
 
@@ -24,7 +24,7 @@ export interface CheckResult {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/** Checks one script of each shape among the paths. */
+/** Checks the scripts at these paths. Of scripts that differ only in IDs, addresses and paths, only one is checked. */
 export async function checkScripts(
   directory: string,
   paths: readonly string[],
@@ -45,7 +45,7 @@ export async function checkScripts(
     progress: checks.progress,
     announce: checks.announce,
   });
-  // When ShellCheck is optional, the NOT LINTED line is the only report.
+  // A missing ShellCheck is an error only if the user has asked for it. Otherwise the result just says NOT LINTED.
   const isMissing = !linter.found && (checks.required || checks.shellcheck !== null);
   const missing = isMissing ? [notFound(checks.shellcheck, linter.because)] : [];
   return {

@@ -59,8 +59,8 @@ export async function findShellcheck(
 }
 
 /**
- * Has the npm wrapper download ShellCheck. That hangs behind a firewall, so an optional download
- * gets 5 seconds, once a day.
+ * Lets the npm wrapper download ShellCheck. The download hangs behind a firewall, so unless ShellCheck is required, it
+ * is limited to 5 seconds and is tried only once a day.
  */
 async function download({ isRequired = false, announce }: DownloadOptions): Promise<Tool | null> {
   const folder = wrapperFolder();
@@ -77,7 +77,7 @@ async function download({ isRequired = false, announce }: DownloadOptions): Prom
     rmSync(failed, { force: true });
     closeSync(openSync(failed, 'wx'));
   } catch {
-    // Without the marker, the next run simply tries again.
+    // If the failure cannot be recorded, the next run simply tries the download again.
   }
   return null;
 }
@@ -96,7 +96,7 @@ export async function resolveShellcheck(
 async function listInstalled(): Promise<readonly Candidate[]> {
   const { which } = await import('zx/core');
   const onPath = (await which('shellcheck', { all: true, nothrow: true })) ?? [];
-  // npm puts its wrapper on the PATH under the same name. It is used last.
+  // npm puts its wrapper on the PATH under the name shellcheck too. Prefer a real installation to that wrapper.
   const system = onPath.filter((path) => !realpathSync(path).endsWith('.js'));
   const named = system.map((path) => ({ from: path, command: resolve(path) }));
   const folder = wrapperFolder();

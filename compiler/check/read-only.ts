@@ -8,7 +8,7 @@ import { isHarmless, scratch, unknown } from './allowed-commands.ts';
 type Words = readonly string[];
 type Variables = ReadonlyMap<string, Words>;
 
-/** The runtime sets these in begin_run, and no other function may. */
+/** The variables that begin_run sets when a script starts. No other function may assign them. */
 const runtimeVariables: Variables = new Map<string, Words>([
   ...['SCRATCH', 'SHARED_SCRATCH', 'PLAN_SCRATCH'].map((name) => [name, [scratch]] as const),
   ...['LOG_FILE', 'ERROR_FILE', 'FIX_FILE', 'CHANGE_COUNT_FILE'].map(
@@ -50,7 +50,7 @@ export function findPossibleChanges(script: string): readonly string[] {
 
   function judge(caller: string, words: Words): void {
     const [name, ...rest] = words;
-    // Exit hooks are functions of the script, which are judged below.
+    // clean_up calls the exit hooks through a variable. Skip that call, because every function is checked below.
     if (name === undefined || (caller === 'clean_up' && name === unknown)) return;
     if (functions.has(name)) call(name, rest);
     else if (name === 'trap') judgeTrap(caller, rest[0] ?? '');
@@ -68,7 +68,8 @@ export function findPossibleChanges(script: string): readonly string[] {
   }
 
   function call(name: string, words: Words): void {
-    // Messages are not followed, so that each function is visited only a few times.
+    // Treat an argument with whitespace, which is usually a message, as unknown. Otherwise a function would be analyzed
+    // again for every message that it receives.
     const parameters = words.map((word) => (/\s/u.test(word) ? unknown : word));
     const key = [name, ...parameters].join(' ');
     if (calls.has(key)) return;
@@ -78,12 +79,12 @@ export function findPossibleChanges(script: string): readonly string[] {
   }
 
   visit('script', flatten(outline.filter(({ kind }) => kind !== 'function')), [unknown]);
-  // A trap or an exit hook can run a function that no command names.
+  // Also check the functions that nothing calls by name, because a trap or an exit hook can run them.
   for (const name of functions.keys()) if (!called.has(name)) call(name, [unknown]);
   return [...changes];
 }
 
-/** Returns a function's parameters and variables. One that is assigned more than once is unknown. */
+/** Returns the values of a function's parameters and variables. A variable that is assigned twice counts as unknown. */
 function assignVariables(nodes: readonly Outline[], parameters: Words): Variables {
   const commands = nodes.filter((node) => node.kind === 'command');
   const isShifted = commands.some(({ words }) => words[0]?.text === 'shift');

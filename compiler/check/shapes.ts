@@ -11,7 +11,7 @@ export interface ScriptText {
   readonly text: string;
 }
 
-/** Reads the scripts one at a time and keeps the first of each shape. */
+/** Reads the scripts one at a time. Of those that differ only in IDs, addresses and paths, keeps the first. */
 export function readDistinctScripts(
   directory: string,
   paths: readonly string[],
@@ -51,7 +51,7 @@ function getShape(text: string): string {
 /** The length of an array does not affect lint results. */
 const getArrayShape = memoize((array) => [...new Set(getShape(array).split('\n'))].join('\n'));
 
-/** Checks for unused, unassigned and unreachable code, which need the whole script. */
+/** The ShellCheck rules for unused, unassigned and unreachable code, which are right only on a complete script. */
 const wholeScriptChecks = 'SC2034,SC2153,SC2154,SC2164,SC2317,SC2329';
 
 /** Drops the shared functions. They are the same in every bundle, and the test suite lints them. */

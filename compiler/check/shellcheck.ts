@@ -36,7 +36,7 @@ export interface LintOptions extends DownloadOptions {
   readonly progress?: (doing: string) => void;
 }
 
-/** Lints one script of each shape, using all processors. */
+/** Lints the scripts on all processors. Of scripts that differ only in IDs, addresses and paths, one is linted. */
 export async function lintScripts(
   directory: string,
   paths: readonly string[],

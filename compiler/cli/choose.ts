@@ -65,7 +65,7 @@ async function run(
     print(formatChoice(chosen.result));
 }
 
-/** Omits the problems, which are printed as diagnostics. */
+/** Formats the chosen recovery host as text. Problems are left out, because they are printed as diagnostics. */
 function formatChoice({ comparison, bundle }: NonNullable<Choice['result']>): string {
   const lines = comparison.lines.filter(
     (line) => !comparison.problems.some((problem) => line.endsWith(problem)),

@@ -15,7 +15,7 @@ export interface OptionModel {
   readonly short: string | null;
   readonly long: string;
   readonly description: string;
-  /** Null: it takes no value. */
+  /** How to complete the option's value, or null if the option takes no value. */
   readonly value: Completion | null;
 }
 

@@ -31,7 +31,7 @@ interface InitOptions extends OutputOptions {
 /** The timeout of an API request, in milliseconds. It is generous, because a host that is up answers almost at once. */
 const limit = 10_000;
 
-/** `plan init` */
+/** Defines the command `plan init`. */
 export function initCommand(): Command {
   const command = new Command('init')
     .description('Write an inventory from a running cluster, a saved response or a stack file.')

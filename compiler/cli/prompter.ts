@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import type { Prompter } from '../init/interview.ts';
 import { escapeInvisible } from '../text/characters.ts';
 
-/** The caller must close it. */
+/** Starts reading answers from standard input. The caller must close the returned prompter. */
 export function openPrompter(): Prompter & { readonly close: () => void } {
   // The terminal does the line editing, and turns Ctrl-C into a signal as it does elsewhere.
   const input = createInterface({ input: process.stdin, terminal: false });

@@ -12,7 +12,9 @@ type Frozen<T> = { readonly [Key in keyof T]: Frozen<T[Key]> };
  * characters: a line feed would end a comment of a script.
  */
 export const line = z.string().regex(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u);
-/** An address, a Swarm service, a stack, an account: one word for bash. */
+/**
+ * A value that bash reads as one word without quotes, such as an address or the name of a service, stack or account.
+ */
 export const word = line.regex(/^[A-Za-z0-9_.:@-]+$/u);
 /** A host id, a cluster name, a plan name. */
 export const id = line.regex(/^[a-z0-9][a-z0-9-]*$/u);
@@ -40,7 +42,7 @@ export function formatHostState(state: HostState): string {
 
 const hostPorts = z.strictObject({ api: port, etcdClient: port, etcdPeer: port });
 
-/** One host of the cluster, defaults filled. */
+/** One host of the cluster, with the defaults filled in. */
 export const resolvedHost = z.strictObject({
   id,
   /** IPv4, IPv6 (without brackets and zone) or host names; the first is the preferred one. */
@@ -52,7 +54,7 @@ export const resolvedHost = z.strictObject({
   service: word,
   /** Contents of /etc/machine-id. If null, scripts identify the host by address. */
   machineId: word.nullable(),
-  /** Null only in a pre-incident inventory, where no host has a state. */
+  /** Null only in an inventory that was written before an incident, in which no host has a state. */
   state: hostState.nullable(),
   notes: z.string().nullable(),
   /**

@@ -17,7 +17,7 @@ export const quorumObject = z.strictObject({
   /** Server hosts in any state but alive. */
   lost: z.array(id),
   alive: z.array(id),
-  /** floor(N/2)+1: votes needed to write, and after a recovery the target for redundancy. */
+  /** The size of a majority, floor(N/2)+1. A write needs this many votes, and a recovery aims for this many servers. */
   threshold: z.int(),
   /** Lost when alive < threshold; unknown before an incident, when no state is declared. */
   verdict: z.enum(['lost', 'kept', 'unknown']),
@@ -38,10 +38,7 @@ interface RecoveryChoice {
   readonly because: string;
 }
 
-/**
- * The default reason for a named host. Released plans contain this exact text, so it must not
- * change.
- */
+/** The default reason for a recovery host that the inventory names. Stored plan.json files have this exact text. */
 export const namedBecause = 'named in the inventory';
 
 /** Returns the size of a majority. */
@@ -49,12 +46,12 @@ export function quorumSize(members: number): number {
   return Math.floor(members / 2) + 1;
 }
 
-/** False for a pre-incident inventory. */
+/** Whether the inventory declares the state of its hosts. One that was written before an incident does not. */
 export function hasHostStates(inventory: { readonly hosts: readonly Voter[] }): boolean {
   return inventory.hosts.some(({ state }) => state !== null);
 }
 
-/** Client hosts do not count towards quorum. */
+/** Decides whether enough servers are alive for quorum. Client hosts do not count. */
 export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Quorum {
   const servers = sorted(inventory.hosts).filter(({ mode }) => mode === 'server');
   const alive = servers.filter(isAlive);
@@ -73,7 +70,7 @@ export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Q
   return { ...counted, verdict, words };
 }
 
-/** Prefers the named host, then the first surviving server, then the first replaced one. */
+/** Chooses the host that the inventory names, or else the first surviving server, or else the first replaced one. */
 export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null {
   const { host: named, because = namedBecause } = inventory.recovery;
   if (named !== null) return { host: named, chosen: 'named', because };

@@ -3,18 +3,20 @@
 import { compareIds, type Host } from './hosts.ts';
 import { assessQuorum, type Quorum, quorumSize } from './quorum.ts';
 
-/** An inventory's text has null for a missing zone, and a plan leaves the key out. */
+/** A host with its zone. For a host without one, the inventory has null, and plan.json leaves the key out. */
 export type PlacedHost = Pick<Host, 'id' | 'mode' | 'state'> & {
   readonly zone?: string | null | undefined;
 };
 
 export interface ZoneLoss {
   readonly zone: string;
-  /** Its servers, and then its client hosts. */
+  /** The zone's servers, followed by its client hosts. */
   readonly hosts: readonly string[];
   /** The servers that are still up afterwards, including those without a zone. */
   readonly alive: readonly string[];
-  /** `unknown` if it depends on whether the servers without a zone are in this one. */
+  /**
+   * Whether quorum survives. `unknown` if that depends on whether the servers without a declared zone are in this one.
+   */
   readonly verdict: Quorum['verdict'];
 }
 
@@ -59,17 +61,20 @@ export function countTolerated(servers: number): number {
 
 /** A change after which quorum survives the loss of any one zone. */
 export interface Placement {
-  /** A zone for each server that leaves it. */
+  /** The zones to take servers from, with one entry for each server. */
   readonly from: readonly string[];
-  /** A zone for each server that is put there. Null is a zone that the cluster does not use yet. */
+  /** The zones to put servers in, with one entry for each server. Null is a zone that the cluster does not use yet. */
   readonly to: readonly (string | null)[];
-  /** How many such zones it takes. */
+  /** How many zones the cluster has to add. */
   readonly newZones: number;
   /** The number of servers in each zone afterwards, largest first. */
   readonly counts: readonly number[];
 }
 
-/** Returns the smallest changes that lead to a safe, odd number of servers. Every server must have a zone. */
+/**
+ * Returns the smallest changes after which the number of servers is odd, and quorum survives the loss of any one zone.
+ * Every server must have a zone.
+ */
 export function proposePlacements(hosts: readonly PlacedHost[]): readonly Placement[] {
   const servers = hosts.filter(({ mode }) => mode === 'server').length;
   const sizes = servers < 3 ? [3] : servers % 2 === 1 ? [servers] : [servers + 1, servers - 1];

@@ -15,14 +15,14 @@ export interface Span extends Position {
   readonly end: Position;
 }
 
-/** One finding. The four numbers are all null if it has no position in the file. */
+/** An error, warning or note. Its lines and columns are all null if it has no position in the file. */
 export interface Diagnostic {
   readonly code: Code;
   readonly severity: Severity;
   readonly file: string;
   readonly line: number | null;
   readonly column: number | null;
-  /** The position after the last character. Without a known end, that of the first character. */
+  /** The position after the last character. If the end is unknown, this is the position of the first character. */
   readonly endLine: number | null;
   readonly endColumn: number | null;
   /** What is wrong, in one line. */

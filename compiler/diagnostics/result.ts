@@ -7,7 +7,7 @@ interface Diagnosed {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/** The failure of a function that leaves the diagnostic to its caller, such as `it is a script`. */
+/** A failure that the caller turns into a diagnostic. The reason is a clause, such as `it is a script`. */
 export interface Reason {
   readonly reason: string;
 }

@@ -1,4 +1,4 @@
-// The bundle that a drill uses: a reviewed one, or that of an inventory.
+// Loads the bundle that a drill uses: either an existing bundle, or one that is compiled from an inventory.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -76,7 +76,7 @@ async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'fi
   };
 }
 
-/** Leaves out bundled tools, because a real etcd cannot read simulated data. */
+/** Reads a bundle's files, except for bundled tools, because a real etcd cannot read the simulated data. */
 function readBundle(directory: string): Result<Pick<DrillBundle, 'files'>> {
   const opened = openBundle(directory);
   if (!opened.ok) return opened;

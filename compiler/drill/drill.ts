@@ -24,7 +24,7 @@ import { readWorld } from './world.ts';
 export interface DrillOptions {
   readonly situation: Situation;
   readonly play?: true;
-  /** Hosts and zones. */
+  /** The hosts and zones to lose, from `--lost`. */
   readonly lost?: readonly string[];
   /** The directory for the hosts' logs. */
   readonly logs?: string;

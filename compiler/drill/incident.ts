@@ -12,7 +12,7 @@ export interface Host {
   readonly newAddress?: string;
 }
 
-/** A node with a replica, and what happened to it before the incident. */
+/** A database node that has a replica, and what happened to that node before the incident. */
 export interface Replica {
   /** The hosts of its first primary and of its replica. */
   readonly hosts: readonly string[];
@@ -51,7 +51,9 @@ export interface Incident {
 export const wasPartitioned = ({ replica }: Pick<Incident, 'replica'>): boolean =>
   replica?.history === 'partition';
 
-/** Gives the healthy cluster's database its repository and its replica. */
+/**
+ * Before the incident, adds a pgBackRest repository and a replica to the simulated database, if the incident has them.
+ */
 export function prepareCluster({ hosts, hasRepository, replica }: Incident): void {
   const fates = hosts.map(({ id, fate }) => `${id} ${fate}\n`).join('');
   runBesideWorld(

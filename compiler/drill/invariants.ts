@@ -1,10 +1,10 @@
-// What must hold in every recovery, whatever goes wrong.
+// Checks the safety rules that every simulated recovery must obey, whatever goes wrong.
 
 import type { Incident } from './incident.ts';
 import { findShellError } from './shell-errors.ts';
 import { drainLines, listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
 
-/** A broken invariant, as opposed to an error of the simulation. */
+/** Thrown if a recovery breaks a safety rule, as opposed to an error in the simulation itself. */
 export class Finding extends Error {}
 
 /**
@@ -68,7 +68,7 @@ export function checkFinished(incident: Incident, recoveryHost: string): void {
   if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
 }
 
-/** The operator may decide to retire a host for which the incident has a new machine ready. */
+/** Updates the incident for hosts that the operator has retired, even though a replacement machine was available. */
 export function excuseRetiredHosts(incident: Incident): Incident {
   const isRetired = (id: string) =>
     readWorld(`state/keys/${getCurrentCluster()}/plan-recovery%retired%${id}`) !== '';
@@ -144,8 +144,8 @@ function readWrites(): readonly Write[] {
 }
 
 /**
- * Lists the acknowledged etcd writes that may be lost, because this run has announced their loss or the operator has
- * accepted it.
+ * Lists the acknowledged etcd writes that are allowed to be lost, because the script's output has announced their loss
+ * or the operator has accepted it with an option.
  */
 export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);

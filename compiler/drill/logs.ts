@@ -10,7 +10,10 @@ import { getErrorMessage } from '../io/read.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { buildCommand } from './world.ts';
 
-/** Runs before the drill, so that nobody practises for nothing. Returns the problem, if there is one. */
+/**
+ * Creates the directory before the drill starts, so that a bad path is not discovered only afterwards. Returns a
+ * diagnostic if that fails.
+ */
 export function createLogDirectory(directory: string): Diagnostic | null {
   try {
     mkdirSync(directory, { recursive: true });
@@ -42,7 +45,7 @@ export async function saveLogs(
   }
 }
 
-/** Reads inside the sandbox, where a symbolic link cannot lead to a file of this computer. */
+/** Reads a host's log from inside the sandbox, where a symbolic link cannot lead to a file of the real computer. */
 async function readLog({ id, dataDirectory }: Host): Promise<string> {
   const code = 'if [[ -f "$WORLD/$1" ]]; then cat -- "$WORLD/$1"; fi';
   const path = `disk/${id}${dataDirectory}/plan-recovery/log`;

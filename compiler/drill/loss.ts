@@ -60,7 +60,7 @@ export function resolveLoss(
   return { ok: true, lost };
 }
 
-/** Says why the lost servers of an incident cannot have failed over behind a partition, or returns null. */
+/** Returns why this incident cannot include a failover behind a network partition, or null if it can. */
 export function findPartitionBlocker(incident: Incident, path: string): Diagnostic | null {
   const servers = incident.hosts.filter(({ mode }) => mode === 'server');
   const lost = servers.filter(({ id, fate }) => fate !== 'alive' && id !== incident.firstHost);

@@ -1,4 +1,4 @@
-// Checks that no row of the sample node with a replica is lost without the operator being told.
+// Checks that the simulated database node that has a replica loses no row without the operator being told.
 
 import { pluralize } from '../text/pluralize.ts';
 import type { Incident } from './incident.ts';
@@ -70,7 +70,10 @@ export function updateLedger(ledger: Ledger, commandLine: string, { output }: Re
   }
 }
 
-/** `ok` means that the node has a primary, and that all its instances hold the same rows. */
+/**
+ * Checks that, if the scripts report the database as `ok`, the node has a primary and all its instances have the same
+ * rows.
+ */
 export function checkVerdict({ output }: Result): void {
   const instances = readInstances();
   if (!/^app +ok /mu.test(output) || instances.size === 0) return;
@@ -97,7 +100,7 @@ export function checkRows(ledger: Ledger): void {
     throw new Finding(`committed rows are missing from the primary: ${lost.join(', ')}`);
 }
 
-/** The acknowledged rows that the primary lacks, or null if there is none. */
+/** Returns the acknowledged rows that the primary lacks, or null if there is no primary. */
 export function listMissingRows(): readonly string[] | null {
   const primary = readInstances().get(readWorld('state/primary'));
   if (primary === undefined) return null;
@@ -105,8 +108,9 @@ export function listMissingRows(): readonly string[] | null {
 }
 
 /**
- * Describes how the outcome of a partition is unsafe, given the rows that the primary lacks. The instance that took
- * over must have won. The one row that only the former primary had cannot be on it, but must have been set aside.
+ * Lists what is unsafe about the outcome of a network partition, given the rows that the primary lacks. The instance
+ * that took over during the partition must be the primary. It cannot have the row that only the former primary had, so
+ * that row must have been set aside.
  */
 export function listPartitionViolations(
   missing: readonly string[],

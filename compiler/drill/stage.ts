@@ -1,4 +1,4 @@
-// Builds the cluster of a drill, and takes its quorum away.
+// Builds the simulated cluster of a drill, and causes its loss of quorum.
 
 import { readFileSync } from 'node:fs';
 import type { Host } from '../cluster/hosts.ts';
@@ -32,7 +32,7 @@ export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cl
 
 export const backupFile = '/drill/files/backup.tar';
 
-/** Loses the hosts that `--lost` or the inventory names, or else just enough servers. */
+/** Chooses which hosts fail: those that `--lost` or the inventory names, or else just enough servers to lose quorum. */
 export function chooseIncident(
   { plan, recoveryHost, lost }: Pick<DrillBundle, 'plan' | 'recoveryHost' | 'lost'>,
   situation: Situation,
@@ -40,7 +40,8 @@ export function chooseIncident(
   const { cluster, quorum } = plan;
   const recovery = { ...plan.recovery, host: recoveryHost };
   const others = cluster.hosts.filter(({ id, mode }) => mode === 'server' && id !== recovery.host);
-  // Losing half of the servers takes quorum away, but only more than half can go on behind a partition.
+  // Losing half of the servers is enough to lose quorum. For a partition, more than half must be cut off, so that they
+  // keep a quorum of their own.
   const half = (others.length + 1) / 2;
   const majority = others.slice(
     -(situation === 'partition' ? Math.floor(half) + 1 : Math.ceil(half)),
@@ -140,8 +141,8 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
 }
 
 /**
- * Gives every server the start guard, as the set-up does. The bundle's own install-timer script is not used, because it
- * refuses to run unless it can encrypt backups and reach their off-host targets.
+ * Installs the start guard on every server, as set-up.sh does. The bundle's own install-timer script is not used,
+ * because it refuses to run unless it can encrypt backups and reach their off-host targets.
  */
 function installStartGuards(): void {
   const source = new URL('templates/functions/04-service/systemd/start-guard.sh', packageRoot);
@@ -161,7 +162,7 @@ function takeBackup(command: string, host: string): void {
   changeWorld(`data_of ${host}; cp -- "$DATA"/plan-recovery/snapshots/*.tar ${backupFile}`);
 }
 
-/** What the operator knows when they log in. */
+/** Describes the incident to the user at the start of a drill. */
 export function describeIncident({
   hosts,
   firstHost,

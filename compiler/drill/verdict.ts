@@ -9,7 +9,7 @@ import { changeWorld, readLines, readWorld } from './world.ts';
 export interface Verdict {
   readonly unfinished: readonly string[];
   readonly lost: readonly string[];
-  /** What is missing from the cluster, but has been kept for the operator to merge. */
+  /** The rows that are missing from the cluster, but have been set aside for the operator to merge. */
   readonly setAside: readonly string[];
   readonly unsafe: readonly string[];
 }

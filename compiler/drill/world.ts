@@ -1,23 +1,23 @@
-// Reads and drives the simulated cluster, called the world, whose code is in world/. It runs in the drill's sandbox, or
-// in the namespaces of the fault simulation.
+// Reads and controls the simulated cluster, which the code calls the world. Its implementation is in world/. It runs in
+// the drill's sandbox, or in the namespaces of the tests that inject faults.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { shell } from '../io/process.ts';
 
 export interface Connection {
-  /** The world's directory, as this process sees it. It is only read. */
+  /** The directory with the simulation's state, as this process sees it. This process only reads it. */
   readonly root: string;
   /**
-   * A command prefix that runs a program in the world's namespaces, but on none of its hosts, with the variables that
-   * world/enter needs.
+   * A command prefix that runs a program in the simulation's namespaces, but outside any simulated host, with the
+   * variables that world/enter needs.
    */
   readonly command: readonly [string, ...string[]];
 }
 
 let connection: Connection | undefined;
 
-/** Sets the world that all functions of this module use. */
+/** Selects the simulated cluster that all functions of this module use. */
 export function connectWorld(opened: Connection): void {
   connection = opened;
 }
@@ -46,7 +46,7 @@ export interface Result {
   readonly calls: readonly { readonly isChange: boolean; readonly command: string }[];
 }
 
-/** Reads a file of the world. A missing one is empty. */
+/** Reads a file in the simulation's directory. Returns an empty string if the file is missing. */
 export function readWorld(path: string): string {
   const file = join(getConnection().root, path);
   return existsSync(file) ? readFileSync(file, 'utf8').trimEnd() : '';
@@ -86,7 +86,7 @@ export function runBesideWorld(
   if (!ok || stderr !== '') throw new Error(`the world failed on "${code}": ${stderr}`);
 }
 
-/** Runs bash code that calls the functions of the world's model. */
+/** Changes the simulated cluster by running bash code, which can call the functions in world/model/. */
 export function changeWorld(code: string): void {
   runBesideWorld(`PATH="$WORLD_SUITE/tools:$PATH"; source "$WORLD_HOME/outside.bash"; ${code}`);
 }
@@ -144,7 +144,7 @@ function collectResult(host: string, status: number, output: string): Result {
   return { status, output: omitTimes(output), calls: readCalls(host) };
 }
 
-/** The faked calls of the latest command so far. */
+/** Returns the calls that the latest command on a host has made so far to simulated programs, such as docker. */
 export function readCalls(host: string): Result['calls'] {
   return readWorld('journal')
     .split('\0\x1e\0')

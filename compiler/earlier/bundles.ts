@@ -1,5 +1,5 @@
-// Reads the layout that bundles had up to plan/8. A pre-incident bundle had a folder for each possible recovery host, with a
-// plan and with scripts for all hosts.
+// Reads bundles in the layout of plan.json formats up to plan/8. Such a bundle, if compiled before an incident, had a
+// folder for each possible recovery host, with its own plan.json and scripts for all hosts.
 
 import { compareIds } from '../cluster/hosts.ts';
 import { asRecord } from '../io/json.ts';
@@ -28,11 +28,11 @@ export function mapEarlierScripts(plans: Plans): ScriptHosts {
   return hosts;
 }
 
-/** The documents and utilities in one recovery host's folder, which client hosts do not get. */
+/** Matches the documents and general scripts in a recovery host's folder. Client hosts do not get these files. */
 const planDocument =
   /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
 
-/** Says whose archive has each file, as the bundle's own review.sh expects it. */
+/** Maps each file to the archives that contain it, by the rule that the bundle's own review.sh applies. */
 export function mapEarlierHolders(paths: readonly string[], scripts: ScriptHosts) {
   // Releases without REVIEW.html expect every document on every host.
   const isDivided = paths.includes('REVIEW.html');

@@ -28,8 +28,8 @@ interface Parts {
 }
 
 /**
- * Releases with format plan/3 recorded digests of smaller pieces than we do. Returns the current digests of a script's main
- * section and runtime, if all of their pieces have been reviewed.
+ * Releases with format plan/3 recorded digests of smaller pieces of a script than this release does. Returns the
+ * current digests of a script's own code and of its shared runtime, if all of their pieces have been reviewed.
  */
 export function translatePlan3Digests(
   script: string,

@@ -41,7 +41,10 @@ export function readEarlierName(path: string, hosts: readonly string[] = []) {
   return { role, host, target: rest.slice(1, -`-on-${host}`.length) };
 }
 
-/** Reads the names in one log. Those that mention only one host tell where the others have run. */
+/**
+ * Parses the script names in one log. Names that mention a single host reveal the host IDs, which resolves the
+ * ambiguous names that mention two.
+ */
 export function readEarlierLogNames(names: readonly string[]) {
   const hosts = names
     .map((name) => readEarlierName(name))

@@ -6,8 +6,9 @@ import { asRecord } from '../io/json.ts';
 type Json = Readonly<Record<string, unknown>>;
 
 /**
- * Gives a plan of any format today's `recovery.chosen` and `recovery.host`. Its other values have kept their names.
- * A pre-incident bundle used to have a plan for each server. Each of those now stands for the whole bundle.
+ * Converts `recovery.chosen` and `recovery.host` of an older plan.json to the current format. No other value has been
+ * renamed. A bundle that was compiled before an incident used to have a plan.json for each server. Any one of those
+ * files now describes the whole bundle.
  */
 export function upgradePlan(plan: Json): Json {
   const recovery = asRecord(plan.recovery);

@@ -1,4 +1,4 @@
-// What the scripts of earlier releases have called their parts.
+// The section headings and lists of changes in the scripts of earlier releases.
 
 /** The words that followed `# ---` at the start of each section, as alternatives of a regular expression. */
 export const earlierMarkers = {
@@ -9,7 +9,9 @@ export const earlierMarkers = {
 
 export const earlierPreflightNames = ['prove', 'guards'];
 
-/** In a list of changes, moves the line number that began an entry to its end, where the place now is. */
+/**
+ * Converts an older script's list of changes to the current format, by moving each line number to the end of its entry.
+ */
 export function upgradeChangeList(list: string): string {
   return list.replace(/^# {3,}(\d+) ([! ] .*)$/gmu, '#     $2  @script:$1');
 }

@@ -1,4 +1,4 @@
-// Emits everything in a bundle that is not a document.
+// Emits the files of a bundle other than its documents: the scripts and the alert rules.
 
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';

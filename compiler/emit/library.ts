@@ -1,5 +1,4 @@
-// Loads the library of bash functions from `templates/functions/`. Each folder there is a module, which is called a
-// subject.
+// Loads the library of bash functions from `templates/functions/`. Each folder there is a module.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
@@ -35,7 +34,7 @@ export function loadMonitoring(number: number): string {
   const paths = ['triage', 'watch']
     .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
     .filter((path) => path.endsWith('.sh'));
-  // No file of theirs belongs to one orchestrator.
+  // These files are the same for both orchestrators, so it does not matter which one is passed.
   return [loadHeading(number, '../triage'), ...loadFiles('..', paths, 'swarm')].join('\n');
 }
 
@@ -76,7 +75,8 @@ const converters: Readonly<Record<string, (path: string, orchestrator: Orchestra
   '.sql': (path) => {
     const { name, comment, code } = splitProgram(path, '--');
     const text = `${indent(code)}\nSQL`;
-    // SQL without parameters is a variable, because using that starts no process and cannot fail.
+    // SQL without parameters becomes a bash variable instead of a function, because reading a variable starts no
+    // process and cannot fail.
     return /:'\w+'/u.test(code)
       ? `${comment}sql_${name}() {\n  substitute_sql_parameters "$@" <<'SQL'\n${text}\n}\n`
       : `${comment}IFS= read -rd '' SQL_${name.toUpperCase()} <<'SQL' || true\n${text}\n`;
@@ -99,7 +99,7 @@ function splitProgram(path: string, marker: string) {
   };
 }
 
-/** Replaces each `include "NAME";` with the contents of NAME.jq, from any subject. Each module is inlined only once. */
+/** Replaces each `include "NAME";` with the contents of NAME.jq, from any folder. Each file is inlined only once. */
 function inlineModules(
   code: string,
   orchestrator: Orchestrator,

@@ -17,9 +17,9 @@ export interface ScriptFunction extends Headings {
   readonly text: string;
 }
 
-/** Every line of a script is in exactly one of these, except for the headings of its functions. */
+/** The sections of an emitted script. Each line is in exactly one of them, except for the headings of the functions. */
 export interface ScriptParts {
-  /** The header, the constants and the main section. */
+  /** The header, the constants and the script's own code. */
   readonly main: string;
   readonly functions: readonly ScriptFunction[];
   /** The shared runtime, identical in all scripts. */
@@ -33,18 +33,18 @@ const markers = {
   runtime: new RegExp(`^# ---+ (?:runtime|${earlierMarkers.runtime})`, 'mu'),
 } as const;
 
-/** Begins the block of values, which ends at the first empty line. */
+/** The comment that begins a script's constants from the inventory. That block ends at the first empty line. */
 export const valuesMarker = '# ---- values';
 
-/** The name of the runtime in digest files. */
+/** The name under which the output of `plan review --digests` lists the shared runtime. */
 export const runtimeName = 'frame';
 
-/** Removes the header and the block of values. What remains of a job's script is the same on every host. */
+/** Removes a script's header and its constants from the inventory. The remaining code is the same on every host. */
 export function removeValues(script: string): string {
   return script.slice(script.indexOf('\n\n')).replace(/^# ---- values\n(?:.+\n)*/mu, '');
 }
 
-/** Distinguishes the scripts of jobs from utilities such as triage.sh. */
+/** Whether a script has the shared runtime, as 1-prepare.sh does, and triage.sh and recover.sh do not. */
 export const isRecoveryScript = memoizeLast((text) =>
   Object.values(markers).every((marker) => marker.test(text)),
 );
@@ -56,8 +56,8 @@ export function getGeneratedSection(text: string): string {
 }
 
 /**
- * Splits a script into its main section, functions and runtime. Users store digests of these parts for `plan review
- * --known`, so moving a boundary would invalidate their reviews.
+ * Splits a script into its own code, the library functions and the shared runtime. Users store digests of these parts
+ * for `plan review --known`, so moving a boundary would invalidate their reviews.
  */
 export function splitScript(text: string): ScriptParts {
   if (!isRecoveryScript(text)) {
@@ -69,7 +69,10 @@ export function splitScript(text: string): ScriptParts {
   return { main: generated + rest, ...shared };
 }
 
-/** Cached, because a bundle has only a few utilities, such as triage.sh, and each is split several times. */
+/**
+ * Splits a script without the shared runtime, such as triage.sh. Cached, because each of these few scripts is split
+ * several times.
+ */
 const splitUtility = memoize(extractFunctions);
 
 const functionsMarker = '# ---- functions\n';
@@ -135,7 +138,7 @@ export interface ScriptSummary {
   readonly title: string;
   /** The irreversible effects, if any. */
   readonly lasting: string;
-  /** The numbers of its recovery steps, such as `2.3`. */
+  /** The numbers of the steps in pgEdge's recovery guide that the script performs, such as `2.3`. */
   readonly sections: readonly string[];
 }
 

@@ -18,13 +18,13 @@ export function loadTemplates() {
   const subjects = loadSubjects();
   const scripts = roles.map((role) => [role, read(`scripts/${getJobName(role)}.sh.hbs`)]);
   return {
-    /** The header and main section of each kind of script. */
+    /** The header and own code of each kind of script, without the library functions. */
     scripts: Object.fromEntries(scripts) as Readonly<Record<Role, string>>,
     /** The layout of a script. */
     script: read('script.sh.hbs'),
     /** The first lines of every script, which restart it in a clean environment. */
     preamble: read('preamble.sh.hbs'),
-    /** The end of every job's script. That of the check lacks the functions that make changes. */
+    /** The shared runtime that ends each script. check.sh gets a variant without the functions that make changes. */
     runtimes: { apply: readRuntime('apply'), check: readRuntime('check') },
     /** The functions that scripts can call, for each orchestrator. */
     library: {

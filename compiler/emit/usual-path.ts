@@ -38,14 +38,15 @@ const listPossibleCalls = memoize((code) =>
 export type Functions = ReadonlyMap<string, string>;
 
 /**
- * Lists the conditions that a main section declares with `# When:`. The library is the same for every plan, and may
- * mark such a condition as rare, but this plan expects it. Restoring a backup after a total loss is an example.
+ * Lists the conditions that a script's own code declares with `# When:`. The library is the same for every plan, and
+ * may declare such a condition as rare even though this plan expects it. For example, restoring a backup is rare in
+ * general, but expected after the loss of every server.
  */
 export function listExpectedConditions(main: string): readonly string[] {
   return main.match(/(?<=^ *# When: ).*/gmu) ?? [];
 }
 
-/** The names of the functions that some code reaches without meeting a rare condition, in the order of their first call. */
+/** Returns the functions that some code calls outside the `# Rarely:` branches, in the order of their first call. */
 export function followUsualPath(
   start: string,
   functions: Functions,

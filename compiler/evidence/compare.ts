@@ -1,4 +1,4 @@
-// Ranks hosts by their triage evidence. It runs templates/triage/compare.jq, as triage.sh --compare does.
+// Ranks hosts by their triage.sh reports. It runs templates/triage/compare.jq, as triage.sh --compare does.
 
 import { loadJq } from 'jq-wasm';
 import * as z from 'zod';
@@ -54,7 +54,7 @@ const comparisonObject = z.object({
 });
 export type Comparison = z.output<typeof comparisonObject>;
 
-/** Compares evidence. Throws only if the jq program has a bug. */
+/** Compares the hosts' triage reports, and recommends a recovery host. Throws only if the jq program has a bug. */
 export async function compareEvidence(request: ComparisonRequest): Promise<Comparison> {
   const jq = await loadJq();
   const { stdout, stderr, exitCode } = jq.raw(
@@ -75,7 +75,7 @@ function readEvidence({ file, text }: EvidenceFile) {
   const evidence = tryParseJson(text);
   if (evidence === undefined) return { file, problem: 'not valid JSON' };
   const read = evidenceObject.safeParse(evidence);
-  // Schema errors would only confuse if the file is not evidence at all.
+  // If the file is not a triage report at all, schema errors would only confuse, so none are listed.
   if (read.success || asRecord(evidence).format !== 'evidence/1') return { file, evidence };
   const [issue] = read.error.issues;
   return { file, problem: `${issue?.path.join('.')}: ${issue?.message}` };

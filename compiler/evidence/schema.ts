@@ -49,7 +49,7 @@ const addressObject = z.strictObject({
   peerPort: portState.optional(),
 });
 
-/** A host as seen from this one, by the most informative of its addresses. */
+/** The state of a host as probed from this host. Of its addresses, the one with the most informative answer is used. */
 const hostObject = z.strictObject({
   ...memberFields,
   mode: hostMode,
@@ -84,7 +84,7 @@ const dataObject = z.strictObject({
   lastWrite: time.optional(),
   /** The recovery that restored this data. */
   restoredBy: line.optional(),
-  /** What a salvage of this data loses. */
+  /** What would be lost by restoring from this host's own etcd data. */
   loss: line.optional(),
   deepSeconds: count.optional(),
 });
@@ -114,7 +114,7 @@ const findingObject = z.strictObject({
   commands: z.array(line).optional(),
 });
 
-/** The evidence of one host. */
+/** The report that triage.sh --json prints on one host. */
 export const evidenceObject = z.strictObject({
   format: z.literal('evidence/1'),
   /** When it was collected, by the clock of this host. */
@@ -163,7 +163,7 @@ export const evidenceObject = z.strictObject({
     )
     .optional(),
   snapshots: z.array(snapshotObject),
-  /** What recoveries have left on this host. */
+  /** The recoveries that have left a directory on this host, and how far each of them got. */
   recoveries: z.array(
     z.strictObject({
       folder: line,

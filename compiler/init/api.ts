@@ -53,7 +53,7 @@ function failToQuery({ url }: Access, problem: ApiProblem): Result<never> {
 }
 
 async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
-  // These two are optional: a failure only leaves a placeholder.
+  // The cluster ID and the version are optional, so a failure here only leaves a placeholder in the inventory.
   const [cluster, version] = await Promise.all([
     fetchJson(access, '/v1/cluster'),
     fetchJson(access, '/v1/version'),
@@ -62,7 +62,7 @@ async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
   const release = version.ok ? getStringField(version.value, 'version') : null;
   const scheme = access.url.protocol === 'https:' ? 'https' : 'http';
   const port = Number(access.url.port || (scheme === 'https' ? 443 : 80));
-  // The URL's port applies only to the host it names, which may be none if it is a tunnel or proxy.
+  // The URL's port is the API port only of the host that the URL names. A tunnel or proxy matches no host.
   const [host, ...others] = facts.hosts.filter((each) =>
     matchesAddress(access.url, each.addresses),
   );

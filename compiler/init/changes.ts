@@ -7,7 +7,7 @@ import type { Facts, HostFacts } from './facts.ts';
 
 export interface Comparison {
   readonly differences: readonly string[];
-  /** Inventory settings that the source does not report. */
+  /** The inventory settings that could not be compared, because the cluster's API does not report them. */
   readonly notCompared: readonly string[];
 }
 

@@ -2,7 +2,7 @@
 
 import type { HostMode } from '../cluster/hosts.ts';
 
-/** What one source reports about one host. */
+/** What the API or a file reports about one host. */
 export interface HostFacts {
   readonly id?: string;
   readonly addresses?: readonly string[];
@@ -21,11 +21,11 @@ export interface HostFacts {
   readonly remarks?: readonly string[];
 }
 
-/** What one source reports about the cluster. */
+/** What the API or a file reports about the cluster. */
 export interface Facts {
   /** A URL or a file name, for messages. */
   readonly source: string;
-  /** Whether it lists the hosts of the cluster, or only what was deployed. */
+  /** Whether this source lists the cluster's actual hosts, or only the services that a stack file deploys. */
   readonly authority: 'cluster' | 'stack';
   readonly hosts: readonly HostFacts[];
   readonly orchestrator?: 'swarm' | 'systemd';

@@ -5,7 +5,7 @@ import { failBecause, type Reason, type Result } from '../diagnostics/result.ts'
 import { tidyDirectory } from '../inventory/path.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
-/** The fields of a host entry that the inventory needs. */
+/** The fields that the inventory needs from a host's record in the Control Plane. */
 const hostEntry = z.looseObject({
   id: z.string().min(1),
   orchestrator: z.string().optional(),

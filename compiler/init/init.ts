@@ -27,7 +27,7 @@ import { buildInventory } from './merge.ts';
 import { checkSameCluster } from './same-cluster.ts';
 import { readStackFacts } from './stack.ts';
 
-/** The sources and the output file. Without any source, the example is written. */
+/** Where to read about the cluster, and the output file. If there is nothing to read, an example is written. */
 export interface InitRequest {
   readonly api: Access | null;
   readonly hostsFile: string | null;

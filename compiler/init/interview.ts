@@ -23,7 +23,7 @@ interface Question {
   readonly isList: boolean;
 }
 
-/** Returns the inventory with the answers filled in. A question that is skipped stays open. */
+/** Prompts for each placeholder, and returns the inventory with the answers. A skipped placeholder is kept. */
 export async function answerQuestions(draft: string, prompter: Prompter): Promise<string> {
   let text = draft;
   for (const question of listQuestions(JSON.parse(draft))) {
@@ -53,7 +53,8 @@ async function askUntilValid(
     const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
     return { edited, problem: listProblems(edited).find(({ what }) => !known.has(what)) };
   };
-  // Enter must not choose unencrypted copies, so with a target, it leaves the question of the key open.
+  // If backups have an off-host target, pressing Enter must not choose unencrypted copies. It keeps the placeholder for
+  // the encryption key instead.
   const usual = findDefault(question.path);
   const isExposing = question.path.includes('recipients') && tryAnswer(usual).problem !== undefined;
   const fallback = isExposing ? undefined : usual;
@@ -77,8 +78,8 @@ function parseAnswer(answer: string, { path, isList }: Question): unknown {
 }
 
 /**
- * In a file these diagnostics are only notes, because set-up.sh tests the target on each server. In an interview, the
- * user can correct the answer at once.
+ * In a file these diagnostics are only notes, because set-up.sh tests the backup target on each server. At a prompt
+ * they are shown at once, because the user can still correct the answer.
  */
 const likelyMistakes: readonly Code[] = ['INV059', 'INV065'];
 
@@ -89,7 +90,7 @@ function listProblems(text: string): readonly Diagnostic[] {
   );
 }
 
-/** Such as `swarm.stack`, or `ports.api of host-2`. */
+/** Names the setting that a prompt asks for, such as `swarm.stack` or `ports.api of host-2`. */
 function describeSubject(text: string, path: Path): string {
   const [section, index, ...rest] = path;
   if (section !== 'hosts') return path.join('.');
@@ -97,7 +98,7 @@ function describeSubject(text: string, path: Path): string {
   return `${rest.join('.')} of ${getPlaceholderHint(id) === null ? id : `hosts[${index}]`}`;
 }
 
-/** Returns undefined for a required key. */
+/** Returns the default value of a setting, or undefined if the setting is required. */
 function findDefault(path: Path): unknown {
   let schema = asRecord(inventorySchema());
   for (const key of path) {

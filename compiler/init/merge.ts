@@ -143,7 +143,7 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
             `on the host: docker ps --all (the name with _${key} in it, up to its first dot)`,
           ),
         }),
-    // Optional, and not worth a login on every host.
+    // The machine ID is optional, and asking for it would make the user log in to every host.
     machineId: null,
     ...(remarks.length === 0 ? {} : { notes: remarks.join(' ') }),
   };

@@ -19,7 +19,10 @@ export function checkSameCluster([first, ...others]: readonly Facts[]): readonly
     );
 }
 
-/** Many clusters have a host-1, so the addresses count too. What a source does not say contradicts nothing. */
+/**
+ * Whether two sources may describe the same host. Many clusters have a host-1, so the addresses are compared too. A
+ * missing value counts as a match.
+ */
 function mayBeSameHost(a: HostFacts, b: HostFacts): boolean {
   if (a.id !== undefined && b.id !== undefined && a.id !== b.id) return false;
   if (a.addresses === undefined || b.addresses === undefined) return true;

@@ -150,7 +150,7 @@ function readService(
   };
 }
 
-/** Peer addresses come first: the first of them is in the certificate. */
+/** Returns a service's addresses with the peer addresses first, because the first of those is in its certificate. */
 function readAddresses(
   setting: (variable: string) => string | undefined,
 ): readonly string[] | undefined {
@@ -170,7 +170,7 @@ function readEnvironment(given: unknown): ReadonlyMap<string, string> {
   );
 }
 
-/** Whether it is filled in when the stack is deployed, or by Swarm. `$$` is a dollar sign. */
+/** Whether a value has a variable that Docker or Swarm fills in at deployment. `$$` is a literal dollar sign. */
 function isInterpolated(text: string): boolean {
   return /\$|\{\{/u.test(text.replaceAll('$$', ''));
 }
@@ -221,7 +221,7 @@ function readConstraints(placement: unknown): readonly string[] {
   return Array.isArray(constraints) ? constraints.map(readScalar) : [];
 }
 
-/** `sh -c` counts too, because its script may set anything. */
+/** Whether a service may read settings from a file. `sh -c` counts too, because its script may set anything. */
 function usesConfigFile({ entrypoint, command, configs }: Values): boolean {
   const line = [entrypoint, command].flat().map(readScalar).join(' ');
   return configs !== undefined || /(?:^|[\s"'])(?:-c|--config)/u.test(line);

@@ -156,7 +156,7 @@ function scan(text: string): { readonly tokens: number; readonly overflow: Range
   return { tokens, overflow: null };
 }
 
-/** Later errors of a line usually follow from its first. */
+/** Keeps only the first error on each line, because the later ones usually follow from it. */
 function firstOfEachLine(
   errors: readonly ParseError[],
   position: (offset: number) => Position,
@@ -192,7 +192,7 @@ function syntaxProblem(
       part: { offset: offset + Math.max(0, at), length: 1 },
     };
   }
-  // Any other character is fine in a string.
+  // Do not look for unusual characters inside a string, where they are valid.
   const strange = token.startsWith('"') ? null : findUnusualCharacter(token);
   if (strange === null) {
     return {
@@ -261,7 +261,7 @@ function walk(
     if (first !== undefined) onRepeated(text, name, first.key);
     const member = walk(content, name, onRepeated);
     inside.set(text, member.place);
-    // An assignment would treat the key __proto__ differently.
+    // defineProperty is used because assigning to the key __proto__ would change the object's prototype.
     Object.defineProperty(value, text, {
       value: member.value,
       enumerable: true,
@@ -272,7 +272,7 @@ function walk(
   return { value, place };
 }
 
-// A node also refers to its parent: keeping it would keep the tree.
+// Copies only a node's range. The node refers to its parent, so keeping it would keep the whole tree in memory.
 function partOf({ offset, length }: Range): Range {
   return { offset, length };
 }

@@ -5,7 +5,10 @@ import { canonicalAddress } from './address.ts';
 import type { Locate } from './json.ts';
 import type { Inventory } from './schema.ts';
 
-/** Returns the host or remote of a target, or null for a local path: both tools need a colon before any slash. */
+/**
+ * Returns the host or remote of a backup target, or null for a local path. rsync and rclone treat a target as remote
+ * only if it has a colon before any slash.
+ */
 export function getRemote(target: string): string | null {
   const match = /^(?:[^/:@]*@)?(?:\[([^\]]+)\]|([^/:]+)):/u.exec(target);
   return match?.[1] ?? match?.[2] ?? null;

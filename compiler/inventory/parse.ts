@@ -111,14 +111,17 @@ export function parseInventory(
     ),
   ]);
   if (!checked.success || hasErrors(diagnostics)) return { ok: false, diagnostics };
-  // If quorum survives the declared losses, compile a pre-incident bundle, which ignores those losses.
+  // If quorum survives the declared losses, ignore them, and compile the bundle as if before an incident.
   const isKept = diagnostics.some(({ code }) => code === 'INV034');
   const inventory = resolve(checked.data, lost, isKept);
   const declared = markHostsLost(checked.data.hosts, lost);
   return { ok: true, inventory, declared, locate: document.locate, diagnostics };
 }
 
-/** Reported alone and without a position, so that no source excerpt can print the key. */
+/**
+ * Detects a private key in the inventory. The error is reported alone and without a position, so that no source excerpt
+ * can print the key.
+ */
 function checkForPrivateKey(text: string, file: string): Diagnostic | null {
   const offset = text.search(/AGE-SECRET-KEY-(PQ-)?1|-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----/iu);
   if (offset < 0) return null;
@@ -129,7 +132,10 @@ function checkForPrivateKey(text: string, file: string): Diagnostic | null {
   });
 }
 
-/** Reported like a private key. This reads the text, because a syntax error on the same line would print it too. */
+/**
+ * Detects a password in a backup target, and reports it without a source excerpt. It searches the unparsed text,
+ * because the excerpt for a syntax error on the same line would print the password too.
+ */
 function checkForTargetPassword(text: string, file: string): Diagnostic | null {
   for (const found of text.matchAll(/"(rsync|rclone)"\s*:\s*"((?:[^"\\\n]|\\.){0,2048})/gu)) {
     const [, program = '', value = ''] = found;
@@ -153,7 +159,7 @@ function decodeEscapes(text: string): string {
   }
 }
 
-/** A schema default cannot depend on another field, so this one is filled in beforehand. */
+/** Fills in the defaults for systemd before validation, because a schema default cannot depend on another field. */
 function applySystemdDefaults(value: unknown): void {
   const { orchestrator, hosts } = asRecord(value);
   if (orchestrator !== 'systemd' || !Array.isArray(hosts)) return;
@@ -210,8 +216,8 @@ function resolve(text: InventoryText, lost: readonly string[], isKept: boolean):
     recovery: {
       ...asked,
       revisionBump: bump === 'none' ? null : bump,
-      // Keep only a reason that appears in the plan, so that the inventory can be reconstructed
-      // from it.
+      // Keep the reason for the recovery host only if plan.json will have it, so that the inventory can be
+      // reconstructed from plan.json.
       ...(because === null || because === namedBecause || asked.host === null ? {} : { because }),
     },
   };
@@ -316,7 +322,7 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
       const code: unknown = issue.params?.code;
       if (typeof code !== 'string' || !isCode(code)) break;
       if (code === 'INV016') {
-        // The URL may hold a password, so neither the value nor its line is shown.
+        // The URL may contain a password, so neither the value nor its line is shown.
         return [
           createDiagnostic(code, file, {
             what: `${label} is not a supported proxy URL`,
@@ -359,7 +365,7 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
         const why = `It must be ${issue.message}.${describeUnusualCharacter(value)}`;
         return [report('INV007', { ...wrongChoice(label, value, words), why })];
       }
-      // The branch that accepts the type of the value is the one that was meant.
+      // Report the errors of the union's branch that accepts the value's type, because the user meant that branch.
       const meant = issue.errors.find((branch) => branch.every((inner) => isInside(inner, value)));
       if (meant === undefined) return [report('INV006', wrongType(label, value, issue.message))];
       return meant.flatMap((inner) =>
@@ -371,7 +377,7 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
       const limit =
         issue.code === 'too_small' ? `at least ${issue.minimum}` : `at most ${issue.maximum}`;
       if (typeof value === 'number') return [report('INV012', outOfRange(label, value, limit))];
-      // zod also measures a string that stands in place of a list, whose type it has already reported.
+      // zod also checks the length of a string that was given instead of a list. Its type has already been reported.
       if (!Array.isArray(value)) return [];
       return [
         report('INV013', {
@@ -414,7 +420,7 @@ function unknownKey(
 
 function listKnownKeys(known: readonly string[]): string {
   const list = `Known keys here: ${known.join(', ')}.`;
-  // The branch for plain HTTP has no other key.
+  // If `scheme` is the only known key, the scheme is plain HTTP, so the user probably meant to choose HTTPS.
   return known.join() === 'scheme' ? `${list} Certificates need "scheme": "https".` : list;
 }
 
@@ -503,7 +509,7 @@ function show(value: unknown): string {
   return truncate(JSON.stringify(value) ?? String(value), 60);
 }
 
-/** Names the first character that is not printable ASCII, which may look as if it were. */
+/** Names the first character that is not printable ASCII, because it may look just like an ASCII character. */
 function describeUnusualCharacter(value: unknown): string {
   const strange = typeof value === 'string' ? findUnusualCharacter(value) : null;
   return strange === null ? '' : ` It contains ${describeCharacter(strange)}.`;

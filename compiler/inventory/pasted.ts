@@ -16,13 +16,13 @@ export function tidyPastedValues(inventory: unknown): void {
   rewrite(api, ['caCert', 'clientCert', 'clientKey'], tidyPath);
   rewrite(before, ['files'], tidyPath);
   rewrite(before, ['recipients'], tidyRecipient);
-  // Like every optional question of `plan init`, the one for a recipient can be answered with null.
+  // `plan init` lets the user decline any optional value with null, so treat a recipient of null as no recipient.
   if (isObject(before) && JSON.stringify(before.recipients) === '[null]') {
     Object.assign(before, { recipients: [] });
   }
 }
 
-/** age-keygen prints a label in front of the public key, and writes one into the key file. */
+/** Removes the label that age-keygen puts in front of a public key, both in its output and in the key file. */
 function tidyRecipient(text: string): string {
   return text.replace(/^(?:# )?public key: /iu, '');
 }

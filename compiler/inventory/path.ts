@@ -15,7 +15,7 @@ export const searchPath = new RegExp(`^${component(':')}+$`, 'u');
 /** Linux allows 4096 bytes with the NUL at the end. The rest is for the names that scripts append. */
 const longestPath = 3584;
 const longestComponent = 255;
-/** What fits into sun_path of unix(7), with the NUL at the end. */
+/** The longest path of a Unix socket: sun_path in unix(7) has 108 bytes, including the final NUL. */
 const longestSocket = 107;
 
 /** Whether a path fits into the limits of Linux, with the names that scripts append. */
@@ -43,7 +43,7 @@ export function tidyDirectory(path: string): string {
 /** Virtual file systems. */
 const virtual = ['/dev', '/proc', '/sys'];
 
-/** Trees that must not hold a data directory at any depth. */
+/** System directories under which a data directory must not be, at any depth. */
 const systemTrees = [
   ...virtual,
   ...directories('/', 'bin boot etc lib lib32 lib64 run sbin'),
@@ -73,7 +73,7 @@ export function findSystemDirectoryWithin(path: string): string | null {
   return system.find((each) => isInside(each, path)) ?? null;
 }
 
-/** Also matches paths inside a system tree. */
+/** Returns a system directory that the path equals or contains, or a tree such as /etc that the path is inside. */
 export function findSystemDirectory(path: string): string | null {
   return (
     findSystemDirectoryWithin(path) ?? systemTrees.find((each) => isInside(path, each)) ?? null

@@ -14,7 +14,7 @@ export type Inventory = Pick<
   'cluster' | 'notes' | 'orchestrator' | 'swarm' | 'systemd' | 'api' | 'before'
 > & {
   readonly hosts: readonly Host[];
-  /** A null revision bump is the text's "none". */
+  /** A `revisionBump` of null stands for "none" in the inventory file. */
   readonly recovery: Omit<Text['recovery'], 'revisionBump' | 'because'> & {
     readonly revisionBump: number | null;
     /** Omitted when unset, to keep the digests of older inventories stable. */
@@ -53,8 +53,8 @@ interface Field {
 }
 
 /**
- * A string field with its diagnostic code. `rule` completes the sentence "It must be ...". The pattern
- * is for editors; `accepts` decides.
+ * A string field with its diagnostic code. `rule` completes the sentence "It must be ...". The pattern is only for
+ * editors; validation uses `accepts`.
  */
 function text(
   code: Code,
@@ -530,7 +530,7 @@ export const recoveryObject = strict({
   .prefault({})
   .meta({ description: 'Recovery options.', examples: [{ host: 'host-1' }] });
 
-/** A backup destination. The pattern excludes options. */
+/** A backup destination. The pattern rejects a leading hyphen, which rsync or rclone would take for an option. */
 const target = (what: string, example: string) =>
   orNull(
     text(
@@ -541,7 +541,7 @@ const target = (what: string, example: string) =>
     ),
   );
 
-/** Its private key was discarded. */
+/** A valid age public key for the documentation. Its private key was discarded. */
 export const exampleRecipient = 'age14cvmqn97s68nd3j6k2fyg9sle96n7g366rg0cqpkt8jvq5u8v52q45stnf';
 
 export const beforeObject = strict({

@@ -25,7 +25,10 @@ export interface ZoneRisk extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
   readonly host: string;
 }
 
-/** Returns nothing for an inventory without zones. That the loss of an `accepted` zone loses quorum is left out. */
+/**
+ * Lists the risks in the hosts' placement, or nothing if the inventory has no zones. For an `accepted` zone, the risk
+ * of losing quorum is left out.
+ */
 export function listZoneRisks(
   cluster: ZonedCluster,
   accepted: readonly string[] = [],
@@ -102,8 +105,9 @@ function describePlacement({ from, to, newZones, counts }: Placement): string {
 }
 
 /**
- * Every server keeps backups of its own, so they can only be confined to a zone that has all servers. Returns null if
- * there is no such zone, or if copies go to a host in another one. It is not `isCertain` if plan cannot place a target.
+ * Returns the zone that has every backup, or null if there is none. Every server keeps backups of its own, so this
+ * needs a zone with all servers, and no copy on a host in another zone. `isCertain` is false if the zone of a backup
+ * target is unknown.
  */
 export function findBackupZone({ hosts, before: { rsync, rclone } }: ZonedCluster) {
   const servers = hosts.filter(({ mode }) => mode === 'server');

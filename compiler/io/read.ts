@@ -28,17 +28,20 @@ import { truncate } from '../text/characters.ts';
 interface InputKind {
   /** In bytes. */
   readonly limit: number;
-  /** Whether bytes that are not text are replaced, and not refused. */
+  /** Whether invalid text is repaired with replacement characters, instead of being rejected. */
   readonly mayBeDamaged: boolean;
 }
 
 const userInput: InputKind = { limit: 16 * 1024 * 1024, mayBeDamaged: false };
 /** Plans and other bundle files can be much larger than an inventory. */
 export const bundleInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: false };
-/** The limit holds eight years of hourly backups. A log quotes other programs, and a power cut can tear it. */
+/**
+ * The limit is enough for the log of eight years of hourly backups. Invalid text is accepted, because a log quotes
+ * other programs, and a power cut can leave half a line.
+ */
 export const logInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: true };
 
-/** Timeouts for a pipe with no writer and for one with a silent writer. */
+/** How long to wait for a pipe that has no writer, and for one whose writer sends nothing. */
 const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
 
 type Text = Result<{ text: string }>;
@@ -59,7 +62,7 @@ export async function readInputText(file: string, input = userInput): Promise<Te
     if (problem !== null) return unreadable(file, problem);
     descriptor = isStandard ? 0 : openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
     const kind = fstatSync(descriptor);
-    // Opened by Node as a stream, a pipe or socket no longer blocks a read.
+    // Accessing process.stdin makes Node open the pipe or socket as non-blocking, so that a read can time out.
     if (isStandard && !kind.isFile()) process.stdin.pause();
     const read = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
     return read.ok ? decodeText(file, read.bytes, input) : unreadable(file, read.reason);

@@ -17,7 +17,7 @@ export interface Written {
 export type CompressedEntry = readonly Uint8Array[];
 
 /**
- * Matches the text that many scripts have in common: the arrays of hosts, and everything from the functions section on.
+ * Matches the text that many scripts have in common: the arrays of hosts, and everything from the shared functions on.
  */
 const sharedText =
   /^(?:(?:readonly|declare) -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;

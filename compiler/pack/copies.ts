@@ -1,4 +1,4 @@
-// Reviewers read each shared function once, so every copy of it in a bundle must be identical.
+// Checks that all copies of a shared function in a bundle are identical, because reviewers read only one of them.
 
 import { extractFunctions, getGeneratedSection, runtimeName, splitScript } from '../emit/parts.ts';
 import { sha256 } from '../io/sha256.ts';
@@ -6,7 +6,7 @@ import { getScriptRole } from '../plan/jobs.ts';
 
 /** A group of scripts that have identical functions and an identical runtime. */
 interface Variant {
-  /** The whole text of the first one. */
+  /** The whole text of the group's first script. */
   readonly script: string;
   readonly paths: string[];
 }
@@ -46,7 +46,7 @@ export function findDifferingCopies(index: SharedCodeIndex) {
 
 function listPieces(code: string, { script, paths: [path = ''] }: Variant) {
   const { functions, runtime } = splitScript(script);
-  // A utility such as recover.sh has no runtime, and its own functions come before the shared ones.
+  // A script without the shared runtime, such as recover.sh, has its own functions before the shared ones.
   if (runtime === '') return extractFunctions(code).functions;
   const name = getScriptRole(path) === 'check' ? `${runtimeName} of the check` : runtimeName;
   return [...functions, { name, text: runtime }];

@@ -1,5 +1,5 @@
-// The one verdict on a complete or per-host bundle, for `plan verify`, `pack`, `review` and `diff`.
-// review.sh gives the same verdict on a host.
+// Checks the integrity of a complete or per-host bundle, for `plan verify`, `pack`, `review` and `diff`. review.sh
+// makes the same checks on a host.
 
 import * as z from 'zod';
 import { findOmittedFiles, type Holder, mapHolders, type ScriptHosts } from '../bundle/holders.ts';
@@ -45,7 +45,7 @@ export interface CheckedBundle {
 /** Something that is wrong with a bundle. */
 export interface Finding {
   readonly kind: 'changed' | 'missing' | 'extra' | 'mode' | 'copy';
-  /** Empty if it is about several files. */
+  /** The affected file, or an empty string if the problem affects several files. */
   readonly path: string;
   readonly what: string;
 }

@@ -10,7 +10,10 @@ export interface Lock {
   readonly text: string;
 }
 
-/** The lock ends with a digest of all other files, so it stands for the whole bundle. */
+/**
+ * Compares a bundle's bundle.lock with the committed copy. The file ends with a digest of all other files, so a match
+ * covers the whole bundle.
+ */
 export function compareWithLock(
   target: string,
   { sums, isEarlier }: CheckedBundle,

@@ -39,7 +39,7 @@ export interface PackedArchive extends Written {
   /** The host that the archive is for, or null for the complete archive. */
   readonly host: HostId | null;
   readonly address: string | null;
-  /** As the inventory declares it. Null before an incident. */
+  /** The host's state as the inventory declares it. Null before an incident. */
   readonly hostState: string | null;
   /** Whether the host should run set-up.sh after unpacking. Setting up backups and monitoring requires quorum. */
   readonly hasSetUp: boolean;

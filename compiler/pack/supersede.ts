@@ -1,4 +1,4 @@
-// Sets aside the archives of a cluster's earlier bundle, so that a directory holds those of one bundle only.
+// Sets aside the archives of a cluster's earlier bundle, so that the output directory has only one bundle's archives.
 
 import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';

@@ -77,8 +77,9 @@ export async function readArchive(
 }
 
 /**
- * The events of the library's parser. That parser skips the extension headers that it does not know, and whatever follows
- * the end. Either could make tar unpack something else than what is verified here, so we look at those bytes ourselves.
+ * Yields the events of the tar library's parser. That parser skips unknown extension headers, and anything after the
+ * end of the archive. Either could make tar unpack something other than what was verified, so those bytes are checked
+ * here.
  */
 async function* parse(source: AsyncIterable<Buffer>): AsyncGenerator<ParseEvent> {
   const parser = new Parser({ strict: true });
@@ -122,7 +123,7 @@ function isPlain({ path, extended }: EntryData, extensions: Buffer): boolean {
   return extensions.subarray(block).equals(new Pax({ path }).encode().subarray(block));
 }
 
-/** As root, tar gives a file the path, the mode and the owner that the archive states. */
+/** Returns why an entry is unsafe to unpack, if it is. Run as root, tar applies the entry's path, mode and owner. */
 function findDanger({ type, path, mode = 0, uid, gid, uname, gname }: EntryData) {
   if (type !== 'File') return `${JSON.stringify(path)} is not a regular file`;
   if (!isSafePath(path)) return `the path ${JSON.stringify(path)} is not accepted`;

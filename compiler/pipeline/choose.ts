@@ -24,7 +24,7 @@ export type Choice = Report<{
   readonly bundle: CompileResult['result'];
 }>;
 
-/** Compares the evidence and, if a destination is given, compiles the bundle of the chosen host. */
+/** Compares the triage reports and, if a destination is given, compiles a bundle for the chosen recovery host. */
 export async function chooseFromEvidence(
   files: readonly string[],
   file: string,
@@ -35,7 +35,8 @@ export async function chooseFromEvidence(
   if (!inputs.ok) return reportCannotRun(inputs.diagnostics);
   const { texts } = inputs;
   const inventoryText = String(texts.at(-1));
-  // Naming the best host sends no backup anywhere. Compiling its bundle makes every check.
+  // Ignore INV058 (unencrypted off-host backups), because choosing a host sends no backup anywhere. If a bundle is
+  // compiled afterwards, that step makes every check.
   const parsed = parseInventory(inventoryText, file, request.lost, new Set(['INV058'] as const));
   if (!parsed.ok) {
     const sources = new Map([[file, inventoryText]]);

@@ -37,7 +37,7 @@ export type CompileResult = Report<
   DeliveredBundle & {
     /** One for each possible recovery host. */
     readonly plans: readonly PlanSummary[];
-    /** The tools in the bundle. `ran`: it was run on this machine to find its version. */
+    /** The tools in the bundle. `ran` is true if the tool was run on this machine to find its version. */
     readonly tools: readonly ToolSummary[];
   }
 >;
@@ -57,7 +57,7 @@ export interface CompileRequest {
   readonly lost: readonly string[];
   /** Warnings count as errors. */
   readonly strict: boolean;
-  /** Null: a directory with the name of the cluster next to the inventory. */
+  /** Where to write the bundle. If null, it goes next to the inventory, in a directory named after the cluster. */
   readonly destination: Destination | null;
   /** The directory of `--tools`. Null: the bundle has no tools. */
   readonly tools?: string | null;
@@ -99,13 +99,13 @@ export async function compileText(
   return { ...report, diagnostics: [...warnings, ...notes, ...report.diagnostics], sources };
 }
 
-/** Without --lost, a comparison assumes the losses that the existing bundle was compiled for. */
+/** Returns the lost hosts. Without --lost, `--check` assumes those that the existing bundle was compiled for. */
 function getLostHosts({ lost, destination }: CompileRequest): readonly string[] {
   if (lost.length > 0 || !destination?.compareOnly) return lost;
   return inferCompileOptions(destination.directory).lost;
 }
 
-/** Without --tools, a comparison assumes the tools that the existing bundle lists. */
+/** Finds the tools to bundle. Without --tools, `--check` assumes those that the existing bundle lists. */
 async function findTools(
   { tools = null, destination }: CompileRequest,
   checks: Checks,

@@ -38,7 +38,10 @@ export function swarmAddress(host: Host): string {
   return `${bracketed(host.addresses[0])}:${swarmPort}`;
 }
 
-/** Returns the name that prefixes the directories of this plan's recoveries on that host, and their etcd cluster token. */
+/**
+ * Returns the name of this plan's recoveries on a recovery host. It is the prefix of their directories and of their
+ * etcd cluster token.
+ */
 export function runName({ cluster, runDigest }: Plan, recoveryHost: string): string {
   return `${cluster.name}-${recoveryHost}-${runDigest.slice(0, 12)}`;
 }

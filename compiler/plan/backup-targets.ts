@@ -4,8 +4,9 @@ import { hasTargetPassword } from '../text/passwords.ts';
 import type { Plan } from './ir.ts';
 
 /**
- * Sorts the destinations into those that get copies and those that do not. An inventory with one of the latter is
- * refused, but a stored plan can have them. Its scripts then keep taking local backups, and report `withheld`.
+ * Splits the backup destinations into those that get copies and those that are unsafe, which are `withheld`. An
+ * inventory with an unsafe destination is rejected, but the plan.json of an earlier release can have one. Its scripts
+ * then keep taking local backups, and report that destination.
  */
 export function selectBackupTargets(before: Plan['cluster']['before']) {
   const isExposed = before.recipients.length === 0 && before.allowUnencrypted !== true;

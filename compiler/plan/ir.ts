@@ -46,7 +46,7 @@ const role = z.enum([
 ]);
 export type Role = ValueOf<typeof role>;
 
-/** A file of the bundle. */
+/** One script of the bundle. */
 const scriptObject = z.strictObject({
   path: line.regex(/^([0-9a-z-]+\/)?[0-9a-z-]+\.sh$/u),
   role,
@@ -55,7 +55,7 @@ const scriptObject = z.strictObject({
 });
 export type Script = ValueOf<typeof scriptObject>;
 
-/** One run of a script in the recovery. The recovery host skips the steps that have it as their target. */
+/** One run of a script in the recovery. A step is skipped if its target turns out to be the recovery host. */
 const stepObject = z.strictObject({
   role,
   /** The host that the step acts on, or null for the recovery host. */

@@ -1,5 +1,5 @@
-// Says where each job's script is in a bundle, and on which host it runs. A script's number is the phase of pgEdge's guide, so
-// no change of the inventory renames it.
+// Says where each kind of script (a job) is in a bundle, and on which host it runs. The number in a script's name is
+// the phase of pgEdge's guide, so editing the inventory never renames a script.
 
 import type { HostMode } from '../cluster/hosts.ts';
 import type { Role } from './ir.ts';
@@ -14,7 +14,7 @@ export interface Job {
   readonly only?: 'swarm' | 'systemd';
 }
 
-/** In the order in which a reviewer reads them. */
+/** All kinds of script, in the order in which a reviewer reads them. */
 export const jobs: Readonly<Record<Role, Job>> = {
   check: { file: 'check.sh', folder: null, runsOn: 'recovery host' },
   prepare: { file: '1-prepare.sh', folder: 'server', runsOn: 'recovery host' },
@@ -40,7 +40,7 @@ export const jobs: Readonly<Record<Role, Job>> = {
   're-add': { file: 'databases/re-add.sh', folder: null, runsOn: 'recovery host' },
   promote: { file: 'databases/promote.sh', folder: null, runsOn: 'host' },
   repair: { file: 'databases/repair.sh', folder: null, runsOn: 'host' },
-  // With systemd, Postgres accepts its superuser only from the database's own hosts.
+  // On systemd, Postgres accepts its superuser only from the database's own hosts, so this check has to run there.
   'verify-databases': {
     file: 'databases/verify-databases.sh',
     folder: null,
@@ -66,7 +66,7 @@ export function getScriptHost(path: string): string | undefined {
   return /^([a-z0-9-]+)\/[1-8]-[a-z-]+\.sh$/u.exec(path)?.[1];
 }
 
-/** Returns undefined for a utility such as triage.sh. */
+/** Returns the role of the script at this path, or undefined if it has none, like triage.sh and recover.sh. */
 export function getScriptRole(path: string): Role | undefined {
   return roles.find((role) => getScriptPath(role, getScriptHost(path) ?? '') === path);
 }

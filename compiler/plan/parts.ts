@@ -50,7 +50,10 @@ export function getPartTitle(part: PartName, repairsRows: boolean): string {
 
 const rejoiningRoles: readonly Role[] = ['reattach', 'client-swarm', 'client-restart', 'clients'];
 
-/** What recover.sh prints before a script. Hosts rejoin after quorum is back, but are reviewed with it. */
+/**
+ * Returns the title that recover.sh prints before a script. The audit lists the scripts that rejoin hosts under
+ * restoring quorum, but they run after quorum is back, so they get a title of their own.
+ */
 export function getPrintedTitle(role: Role, repairsRows: boolean): string {
   if (rejoiningRoles.includes(role)) return 'Rejoining hosts';
   return getPartTitle(partOfRole[role], repairsRows);

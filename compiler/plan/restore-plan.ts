@@ -1,5 +1,5 @@
-// The schema of the restore plan, which check.sh writes during an incident and phases 1 to 4 apply. plan-restore.jq derives
-// it from its own `facts`. It has nothing to do with a bundle's plan.json.
+// The schema of the restore plan, which check.sh writes during an incident and phases 1 to 4 apply. plan-restore.jq
+// computes the rest of a restore plan from its `facts` field. It is unrelated to a bundle's plan.json.
 
 import * as z from 'zod';
 

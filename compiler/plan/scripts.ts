@@ -58,7 +58,7 @@ export function planSteps(
     // Phase 1 may have to create a new Swarm even if the inventory does not expect that. Client hosts must then join it.
     ...(swarm && !newSwarm ? intactClients : []).map((host) => step('client-swarm', host, false)),
     ...(intactClients.length > 0 ? [step('clients', null)] : []),
-    // One run rebuilds the database nodes of all hosts.
+    // One run of this script re-adds the database nodes of all hosts, so it has no target.
     step('re-add', null, false),
     step('verify', null),
   ];

@@ -37,8 +37,8 @@ export function reconstructInventory(plan: unknown): string {
 }
 
 /**
- * Parses the inventory of a stored plan. Unsafe destinations for backups do not keep it from opening, because its
- * scripts do not use them: see selectBackupTargets.
+ * Parses the inventory of a stored plan.json. An unsafe backup destination is not an error here, because the scripts do
+ * not use it: see selectBackupTargets.
  */
 export function parseStoredInventory(
   text: string,

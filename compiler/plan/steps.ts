@@ -17,12 +17,14 @@ export function listRecoveryHosts({ recovery, quorum }: Plan): readonly string[]
   return recovery.host === null ? quorum.servers : [recovery.host];
 }
 
-/** If any server can be the recovery host, documents take the first as their example. */
+/**
+ * Returns the recovery host. If any server can be that host, returns the first, which documents use as their example.
+ */
 export function getFirstRecoveryHost(plan: Plan): string {
   return listRecoveryHosts(plan)[0] as string;
 }
 
-/** recover.sh applies the same rule in choose_scripts. */
+/** Lists the commands of a recovery on one recovery host. recover.sh applies the same rule in choose_scripts. */
 export function listCommands(
   plan: Plan,
   recoveryHost = getFirstRecoveryHost(plan),

@@ -64,8 +64,8 @@ function listEntries(
   const findings = [
     { kind: 'fenced', time, text: fenced } as const,
     { kind: 'failure', time, text: failure ?? '' } as const,
-    // Data loss is normally reported in a run's end entry. An interrupted run has no such entry, so its loss becomes a
-    // separate fact.
+    // Data loss is normally reported in a run's end entry. An interrupted run has no such entry, so its loss gets an
+    // entry of its own.
     { kind: 'loss', time: last, text: end === undefined ? loss : '' } as const,
   ].filter(({ text }) => text !== '');
   const begun: readonly Entry[] = [

@@ -74,7 +74,7 @@ function findApiReturn(messages: readonly Message[]): readonly Timed[] {
   return next === undefined ? [] : [{ kind: 'api', time: next.time }];
 }
 
-/** Older scripts name the tables only in the plan that they print before a repair. */
+/** Lists the repairs of rows. Older scripts name the tables only in the repair plan that they print beforehand. */
 function listRepairs(messages: readonly Message[]): readonly Timed[] {
   return messages.flatMap(({ time, text }, index) => {
     const [, database] = /^Repaired the rows of database (\S+) on /u.exec(text) ?? [];

@@ -1,4 +1,5 @@
-// The start or end of a script's run, in the form that record.jsonl has, and the further facts that only a log has.
+// The entries of a post-mortem: the start and end of each script's run, in the format of record.jsonl, and what
+// happened during the run, which only a log records.
 
 import * as z from 'zod';
 import type { ValueOf } from '../cluster/hosts.ts';
@@ -19,7 +20,7 @@ const common = {
 const startEntry = z.strictObject({
   ...common,
   event: z.literal('start'),
-  /** Who started the script with sudo, or root. Only events say it. */
+  /** Who started the script with sudo, or root. Missing in older logs, which have no JSON events. */
   user: z.string().optional(),
   sha256: z.string(),
   arguments: z.array(z.string()),
@@ -44,7 +45,7 @@ export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry])
 export type Finding =
   | { readonly kind: 'api' | 'verified' }
   | { readonly kind: 'decisions'; readonly fates: Readonly<Record<string, string>> }
-  /** Only events name the `node`, and only they prove that its promotion has begun. */
+  /** Only logs with JSON events name the `node`, and only they show that its promotion has begun. */
   | {
       readonly kind: 'candidate';
       readonly instance: string;

@@ -39,7 +39,9 @@ export const eventSchema = z.discriminatedUnion('event', [
 
 export type LogEvent = z.infer<typeof eventSchema>;
 
-/** The events that only describe the run itself have no findings. */
+/**
+ * Returns what an event contributes to the post-mortem. Events that only describe the run itself contribute nothing.
+ */
 export function listFindings(event: LogEvent): readonly Finding[] {
   switch (event.event) {
     case 'start':

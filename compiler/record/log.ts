@@ -53,7 +53,7 @@ export function parseLog(written: string): readonly Entry[] {
   return [...earlier, ...entries, ...others];
 }
 
-/** Skips an event that a power cut has torn, or that a later release has added. */
+/** Parses the log's JSON events. Skips one that a power cut has truncated, or that only a later release knows. */
 function readEvents(text: string): readonly Logged[] {
   return [...text.matchAll(eventLine)].flatMap(
     ([, day, clock, script = '', machine = '', json = '']) => {

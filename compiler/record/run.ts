@@ -18,7 +18,7 @@ export interface Run {
   readonly login: string | null;
   /** Who started it with sudo, or root. Null in logs of 0.7.0 or earlier. */
   readonly user: string | null;
-  /** The consequences that the operator was shown and has confirmed. */
+  /** The effects that the operator was shown and has confirmed. */
   readonly confirmed: readonly string[];
   readonly ended: string | null;
   readonly status: number | null;

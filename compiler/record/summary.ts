@@ -38,7 +38,10 @@ export interface Summary {
   };
 }
 
-/** A fact with its time in UTC, and the run that logged it. There is no run for the decisions that recover.sh logs. */
+/**
+ * Something that a log reports, with its time in UTC and the run that logged it. The decisions that recover.sh logs
+ * belong to no run.
+ */
 export type PlacedFact = Fact & { readonly origin: Run | undefined };
 
 /** Summarizes each recovery. The runs and the facts must both be sorted by time. */
@@ -134,7 +137,7 @@ const decidingOptions: Readonly<Record<string, string>> = {
 
 function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
   const fates = listHostDecisions(runs, facts);
-  // Older scripts do not log decisions, but their `--also` option shows which hosts the operator has given up.
+  // Older scripts do not log decisions, but their `--also` option shows which hosts the operator chose to remove.
   const options = fates.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
   const chosen = runs.flatMap((run) => {
     const words = run.arguments.flatMap((word) => word.split(/(?<=^--[a-z-]+)=/u));
@@ -198,7 +201,7 @@ function listDataChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
   return facts.flatMap((fact) => {
     if (fact.kind === 'repair') return createMilestone('repair', fact, fact.text);
     if (fact.kind !== 'promotion') return [];
-    // A run that continues an interrupted promotion records it again.
+    // A run that continues an interrupted promotion logs it again, so list each instance only once.
     if (promotions.find(({ instance }) => instance === fact.instance) !== fact) return [];
     const where = hosts.has(fact.instance) ? ` on ${hosts.get(fact.instance)}` : '';
     return createMilestone(
@@ -295,7 +298,8 @@ function findVerdict(runs: readonly Run[], facts: readonly PlacedFact[]): Summar
     const text = 'These logs contain no verification of the cluster.';
     return { isVerified: false, text, databases };
   }
-  // A power cut can take the end of a run whose checks have all passed. Its `verified` event then stands for the end.
+  // A power cut can lose the last log lines of a run whose checks have all passed. Its `verified` event then counts as
+  // the end of the run.
   const passedBeforeCut = facts.find(
     ({ kind, origin }) => kind === 'verified' && origin === last && last.status === null,
   );

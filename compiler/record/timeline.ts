@@ -104,7 +104,7 @@ function statements(
   return [...first.values()];
 }
 
-/** Derives the start from the duration, because the first log line follows the preflight checks. */
+/** Computes when a run began from its duration, because its first log line comes only after the preflight checks. */
 function findStartTime(
   first: string,
   last: string | undefined,

@@ -10,10 +10,10 @@ import { memoize } from '../text/memoize.ts';
 import { locateSections } from './sections.ts';
 import type { CodePart, PartCode, Piece } from './subjects.ts';
 
-/** The pane of code that a link opens: a main section, the runtime, or some of a subject's functions. */
+/** The pane that a link opens. It shows a script's own code, the shared runtime, or functions of one library module. */
 interface Panel {
   readonly title: string;
-  /** The introduction of the subject that the code belongs to, if any. */
+  /** The introduction of the library module that the code belongs to, if any. */
   readonly introduction: string;
   readonly pieces: readonly Piece[];
 }

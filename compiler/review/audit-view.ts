@@ -30,7 +30,7 @@ interface Review {
   readonly emitter: ScriptEmitter;
   readonly summary: ChangeSummary;
   readonly examples: readonly PlanExample[];
-  /** The text of each example, by path. */
+  /** The text of each script that the audit shows as an example of its kind, by path. */
   readonly scripts: ReadonlyMap<string, string>;
   readonly parts: readonly PartCode[];
 }

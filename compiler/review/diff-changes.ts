@@ -1,4 +1,4 @@
-// Compares the lists of changes of two scripts.
+// Compares the changes that two versions of a script declare in their headers.
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 

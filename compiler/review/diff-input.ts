@@ -14,7 +14,7 @@ import { bundleInput, inputName, readInputText } from '../io/read.ts';
 import { readPlan } from '../plan/read.ts';
 import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
-/** One side of a comparison. Scripts are read one at a time. */
+/** The old or the new bundle in `plan diff`. Scripts are read one at a time. */
 export interface DiffInput {
   /** The plan as it is stored, so that any format can be compared. */
   readonly plan: unknown;

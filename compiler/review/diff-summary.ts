@@ -15,9 +15,9 @@ import { listGeneratedSums, readOwnPlan } from './generated.ts';
 import { abbreviateList } from './summary.ts';
 
 export interface DiffSummary {
-  /** One line for each changed setting, followed by indented lines with its consequences. */
+  /** One line for each changed setting, followed by indented lines with its effects. */
   readonly inventory: readonly string[];
-  /** The sides, `old` or `new`, whose code is not exactly what this release generates from their plans. */
+  /** The bundles, `old` or `new`, whose code is not exactly what this release generates from their plan.json. */
   readonly foreign: readonly string[];
 }
 

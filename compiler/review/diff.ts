@@ -41,7 +41,7 @@ export interface Change {
   readonly after: string | null;
 }
 
-/** All differences. */
+/** All differences between two bundles. */
 export interface Difference {
   readonly same: boolean;
   /** The hosts whose scripts are not compared, because one side is an archive for another host. */
@@ -57,7 +57,7 @@ export interface Difference {
   readonly unlisted: readonly string[];
   readonly values: readonly ValueDifference[];
   readonly scripts: readonly Change[];
-  /** Scripts of an earlier release, and those that have taken their place. */
+  /** The scripts of an earlier release that have another name now, with their new names. */
   readonly renamed: readonly Change[];
   readonly steps: readonly Change[];
   readonly guards: readonly Change[];
@@ -65,7 +65,7 @@ export interface Difference {
   readonly scriptValues: readonly Change[];
   readonly commands: readonly Change[];
   readonly functions: readonly Change[];
-  /** Headers and comments. */
+  /** Changes to headers and comments. */
   readonly lines: readonly Change[];
   readonly files: readonly Change[];
 }
@@ -81,7 +81,7 @@ interface ScriptEdit {
   readonly after: string | null;
 }
 
-/** Compares two sides. */
+/** Compares the old bundle with the new one. */
 export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   const values = changedValues(old.plan, now.plan).map((change) => {
     const places = { scripts: new Set<string>(), values: new Set<string>() };
@@ -175,8 +175,8 @@ interface ScriptPair {
 }
 
 /**
- * Pairs each new script with the old one of the same path, or else with the first script of an earlier release that had its job.
- * A script without a partner gets its own path for both.
+ * Pairs each new script with the old one of the same path, or else with the first script of an earlier release that had
+ * the same role. A script without a partner gets its own path for both.
  */
 function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   const predecessors = new Map<string, string>();
@@ -315,7 +315,7 @@ interface NamedLine {
 
 type LinesByPart = Record<Exclude<Part, 'changes' | 'scripts' | 'functions'>, NamedLine[]>;
 
-/** Groups the logical lines of a main section, naming each after its constant or command. */
+/** Groups the logical lines of a script's own code, and names each line after its constant or command. */
 function classifyLines(main: string): LinesByPart {
   const lines: LinesByPart = { lines: [], scriptValues: [], guards: [], steps: [], commands: [] };
   const joined = removeChangeList(main)

@@ -20,12 +20,12 @@ import { countLines } from './sections.ts';
 export interface NamedDigest {
   readonly sha256: string;
   /**
-   * A digest that an edit of the inventory does not change. It leaves out the values of a script that is exactly what this
-   * release generates, because those have digests of their own.
+   * A digest that does not change when the inventory is edited. If the script is exactly what this release generates,
+   * its inventory values are left out, because each setting and host has a digest of its own.
    */
   readonly comparable: string;
   readonly name: string;
-  /** For a function, its module, such as `promotion`. For anything else, `scripts`. */
+  /** The name that `--subject` selects: a function's library module, such as `promotion`, or else `scripts`. */
   readonly subject: string;
   readonly lines: number;
   readonly scripts: readonly string[];
@@ -47,7 +47,7 @@ export function readExecutable(bundle: OpenBundle, path: string): string | null 
   return (path.endsWith('.sh') && readBundleFile(bundle, path)) || '';
 }
 
-/** A digest of each main section, other executable file, function, setting and host. */
+/** Returns a digest of each script's own code, and of each other executable file, function, setting and host. */
 export function listDigests(
   bundle: OpenBundle,
   sharedCode: readonly SharedCode[],
@@ -99,7 +99,7 @@ export function listDigests(
 function getOwnCode(text: string): string {
   const { main, functions } = splitScript(text);
   if (isRecoveryScript(text)) return main;
-  // In earlier releases, a utility such as triage.sh had no subject headings, and was digested as a whole file.
+  // In earlier releases, a script such as triage.sh had no module headings, and its digest covered the whole file.
   const shared = functions.filter(({ subject }) => subject !== '');
   return shared.length === 0 ? text : removeFunctions(text, shared);
 }

@@ -7,7 +7,9 @@ import { type NamedDigest, scriptsSubject } from './digests.ts';
 import type { ReviewResult } from './review.ts';
 import { abbreviateList, groupByCondition, type ScriptChanges } from './summary.ts';
 
-/** Limits the output to one subject, or to the usual recovery. An empty selection means everything. */
+/**
+ * Limits the output to one library module, or to the code of a typical recovery. An empty selection means everything.
+ */
 export interface Selection {
   readonly subject?: string;
   readonly usual?: true;
@@ -21,7 +23,8 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
-  // A later release cannot tell that a script is as this one generates it, so it needs the exact digest too.
+  // Print the exact digest too. A later release cannot regenerate this release's scripts, so it cannot compute the
+  // digest that leaves out the inventory values.
   return digests
     .filter(
       (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
@@ -32,7 +35,7 @@ export function formatDigests(
     .join('');
 }
 
-/** Lists the names of the bundle's subjects in reading order, starting with `scripts`. */
+/** Lists the names of the bundle's library modules in reading order, after `scripts` for the scripts' own code. */
 export function listSubjects({ digests, parts }: ReviewResult): readonly string[] {
   const ordered = [...parts.usual.subjects, ...parts.other.subjects].sort(
     (a, b) => a.number - b.number,
@@ -144,7 +147,7 @@ function formatSubjects(result: ReviewResult, isUsualOnly = false): readonly str
   ];
 }
 
-/** For the bundles of earlier releases, which have no subjects. */
+/** Lists the scripts to read, for a bundle of an earlier release, whose functions are not grouped into modules. */
 function formatReadingList({ readingList }: ReviewResult): readonly string[] {
   return [
     'To review the code, read these scripts in order. Shared functions are counted where they first appear.',

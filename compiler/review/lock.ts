@@ -1,5 +1,5 @@
-// Writes bundle.lock, which a team commits next to the inventory. It has each value, each change that a job can make and each
-// job's digest once, so its diff shows all that a new bundle does differently.
+// Writes bundle.lock, which a team commits next to the inventory. It lists each inventory value, and the possible
+// changes and the digest of each kind of script, so its diff shows everything that a new bundle does differently.
 
 import { digestOtherFiles, type ManifestEntry } from '../bundle/manifest.ts';
 import { formatChangeList } from '../emit/changes/list.ts';
@@ -31,7 +31,7 @@ export function formatLock(
     const role = getScriptRole(path);
     const heading = `script ${role === undefined ? path : jobs[role].file} sha256:${sha256(removeValues(text))}`;
     if (role === undefined) return heading;
-    // The places of the changes are left out, because any edit of a function moves them.
+    // Leave out the line on which each change is declared, because any edit of a function would move it.
     return `${heading}\n${formatChangeList(listChanges(role)).replace(/^# | {2}@\w+:\d+$/gmu, '')}`;
   };
   const paragraphs = [

@@ -1,4 +1,4 @@
-// Finds the changes that a bundle may make, and that no script of an older one could.
+// Finds the changes to hosts that a new bundle's scripts can make, and that no script of the old bundle could.
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 import { describeChange, describeCommand } from './diff-changes.ts';

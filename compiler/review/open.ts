@@ -36,7 +36,7 @@ export function readBundleFile({ directory, scan }: OpenBundle, path: string): s
   return read?.ok ? read.text : null;
 }
 
-/** Returns null if the file is unreadable or is not a recovery script. */
+/** Returns a script's text, or null if the file is unreadable or has no shared runtime, like triage.sh. */
 export function readRecoveryScript(bundle: OpenBundle, path: string): string | null {
   const text = path.endsWith('.sh') ? readBundleFile(bundle, path) : null;
   return text !== null && isRecoveryScript(text) ? text : null;

@@ -1,4 +1,4 @@
-// Merges the changes of the scripts in one part of the review, so that each change is listed once.
+// Merges the declared changes of the scripts in one part of the audit, so that each change is listed once.
 
 import type { Change } from '../emit/changes/list.ts';
 

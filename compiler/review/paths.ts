@@ -1,4 +1,4 @@
-// Looks up the functions and commands of an emitted script, and those on its usual path.
+// Looks up the functions and commands of an emitted script, and those that it runs outside its `# Rarely:` branches.
 
 import { extractFunctions } from '../emit/parts.ts';
 import { type Functions, followUsualPath, listConditionalNodes } from '../emit/usual-path.ts';
@@ -17,14 +17,13 @@ export function listCommands(name: string, functions: Functions) {
   );
 }
 
-/** The code of the functions that a script reaches without meeting a rare condition. */
+/** Returns the code of the functions that a script calls outside its `# Rarely:` branches. */
 export function findUsualFunctions(
   sections: Sections,
   expected: readonly string[] = [],
 ): readonly string[] {
   const functions = indexFunctions(sections);
-  // The calls begin in the runtime. A utility such as recover.sh has no runtime, so there they begin in the main
-  // section.
+  // Execution begins in the shared runtime or, in a script without one such as recover.sh, in the script's own code.
   const start = functions.get('runtime') ?? sections.main.text;
   const reached = [...followUsualPath(start, functions, expected)];
   return [...new Set([start, ...reached.flatMap((name) => functions.get(name) ?? [])])];

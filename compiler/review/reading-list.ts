@@ -13,7 +13,7 @@ export interface ScriptKind {
   readonly text: string;
 }
 
-/** A function or the runtime, with the scripts that contain it. */
+/** A function or the shared runtime, with the scripts that contain it. */
 export interface SharedCode {
   readonly name: string;
   readonly digest: string;
@@ -27,7 +27,7 @@ export interface SharedCode {
 
 export type ReadingList = ReturnType<typeof createReadingList>;
 
-/** Takes scripts one at a time, because a large bundle may not fit in memory. */
+/** Creates a list to which scripts are added one at a time, because a large bundle may not fit in memory. */
 export function createReadingList() {
   const kinds = new Map<string, ScriptKind>();
   const shared = new Map<string, SharedCode>();

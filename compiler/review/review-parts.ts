@@ -16,18 +16,18 @@ export interface ReviewPart {
   readonly etcd: string;
   readonly hosts: string;
   readonly data: string;
-  /** Empty if everything can be undone. */
+  /** Describes the part's changes that cannot be undone. Empty if there are none. */
   readonly irreversible: string;
 }
 
-/** Returns undefined for a utility such as triage.sh. */
+/** Returns the role of the script at this path, or undefined if it has none, like triage.sh and recover.sh. */
 function findRole(path: string): Role | undefined {
   return getScriptRole(path) ?? readEarlierName(path)?.role;
 }
 
 /**
- * Whether the usual recovery runs this script although it is not one of the plan's steps. The operator runs
- * triage.sh and recover.sh, and other scripts start the promote script.
+ * Whether a typical recovery runs this script although it is not one of the steps in plan.json. The operator runs
+ * triage.sh and recover.sh, and other scripts start promote.sh.
  */
 export function isUsualExtra(path: string): boolean {
   return isRecoverScript(path) || /(?:^|\/)triage\.sh$/u.test(path) || findRole(path) === 'promote';
@@ -38,8 +38,8 @@ function isRecoverScript(path: string): boolean {
 }
 
 /**
- * Returns the part of the audit that lists a script. All utilities except recover.sh belong to "Backups and
- * monitoring".
+ * Returns the part of the audit that lists a script. Scripts without a role, such as triage.sh, belong to "Backups and
+ * monitoring", except for recover.sh.
  */
 export function getPartOf(path: string): PartName {
   const role = findRole(path);

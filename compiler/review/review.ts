@@ -27,10 +27,11 @@ export interface ReviewResult {
   readonly absent: readonly string[];
   /** Empty for early releases, whose scripts do not list their changes. */
   readonly changes: ChangeSummary;
-  /** All scripts, including utilities such as triage.sh. Those of the usual recovery come first. */
+  /** All scripts, including those such as triage.sh. The scripts that a typical recovery runs come first. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
   /**
-   * The code of the usual recovery and the remaining code, each by subject. Scripts of early releases have no subjects.
+   * The code that a typical recovery runs and the remaining code, each grouped by library module. Scripts of early
+   * releases have no modules.
    */
   readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof describePart>>>;
   readonly digests: readonly NamedDigest[];
@@ -99,7 +100,7 @@ function readScripts(bundle: OpenBundle, plan: Plan | null) {
     if (text) reading.add(path, text);
     if (text && isRecoveryScript(text)) ofJobs.add(path);
   }
-  // A utility's own functions are part of its digest.
+  // Skip the functions that a script such as triage.sh defines for itself, because that script's digest covers them.
   const sharedCode = reading
     .shared()
     .filter(({ subject, scripts }) => subject !== '' || scripts.some((path) => ofJobs.has(path)));

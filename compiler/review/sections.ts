@@ -1,4 +1,4 @@
-// Finds the lines of a script's main section and of each of its functions.
+// Finds the line numbers of a script's own code, and of each library function in it.
 
 import { getGeneratedSection, type ScriptFunction, splitScript } from '../emit/parts.ts';
 
@@ -9,7 +9,7 @@ export interface Section extends ScriptFunction {
 
 export interface Sections {
   readonly main: Section;
-  /** The shared functions, and last the runtime if the script has one. */
+  /** The library functions, followed by the shared runtime if the script has one. */
   readonly functions: readonly Section[];
 }
 

@@ -10,7 +10,7 @@ import { locateSections } from './sections.ts';
 
 interface Step {
   readonly title: string;
-  /** Empty if there is none. */
+  /** The condition under which the step runs. Empty if it always runs. */
   readonly condition: string;
   readonly isRare: boolean;
   readonly changes: readonly Change[];

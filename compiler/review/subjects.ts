@@ -1,5 +1,5 @@
-// Divides the code of a bundle into portions to read, so that each function appears in only one portion. Within a
-// portion, the functions are grouped by subject, which is their folder in templates/functions/.
+// Divides the code of a bundle into portions for an auditor to read, so that each function appears in only one portion.
+// Within a portion, the functions are grouped by module, which is their folder in templates/functions/.
 
 import { compareFiles, readFileHeading, readSubjectHeading } from '../emit/headings.ts';
 import { listExpectedConditions } from '../emit/usual-path.ts';
@@ -10,7 +10,7 @@ import { getPartOf, isUsualExtra, type ReviewPart } from './review-parts.ts';
 import { locateSections, type Section, type Sections, sumLines } from './sections.ts';
 import type { ChangeSummary } from './summary.ts';
 
-/** A function or main section, with the path of the first script that contains it. */
+/** A function or a script's own code, with the path of the first script that contains it. */
 export interface Piece extends Section {
   readonly path: string;
 }
@@ -24,7 +24,7 @@ interface SubjectCode extends ReturnType<typeof readSubjectHeading> {
 
 export interface CodePart {
   readonly kinds: readonly (ScriptKind & { readonly own: Piece })[];
-  /** The runtime, and any other function that is under no heading. */
+  /** The shared runtime, and any function that belongs to no module. */
   readonly unheaded: readonly Piece[];
   readonly subjects: readonly SubjectCode[];
   readonly lines: number;
@@ -35,13 +35,13 @@ export interface CodeParts {
   readonly other: CodePart;
 }
 
-/** The code that is listed under one part of the review. */
+/** The code that is listed under one part of the audit, such as promotion or rollback. */
 export interface PartCode {
   readonly part: ReviewPart;
-  /** The part's share of the usual recovery. These shares add up to the `usual` of `arrangeBySubject`. */
+  /** The part's code that a typical recovery runs. Over all parts, it adds up to the `usual` of `arrangeByModule`. */
   readonly usual: CodePart;
   readonly rest: CodePart;
-  /** The other parts that list functions which this part's scripts call too. */
+  /** The other parts of the audit under which some functions that this part's scripts call are listed. */
   readonly borrowsFrom: readonly ReviewPart[];
 }
 
@@ -52,7 +52,7 @@ interface LocatedScript {
   readonly isUsual: boolean;
 }
 
-/** Divides the code in two: what the usual recovery reaches, and everything else. */
+/** Divides the code in two: what a typical recovery runs, and everything else. */
 export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
   const scripts = locateScripts(kinds, summary);
   const take = createDivider(scripts);
@@ -65,8 +65,8 @@ export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSu
 }
 
 /**
- * A function belongs to the first part that calls it in the usual recovery. If no part does, it belongs to the first
- * part whose scripts contain it.
+ * Assigns each function to one part of the audit: the first part that calls it in a typical recovery or, if no part
+ * does, the first part whose scripts contain it.
  */
 export function arrangeByPart(
   kinds: readonly ScriptKind[],
@@ -116,8 +116,8 @@ function listCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
 }
 
 /**
- * Returns the functions on the usual path of `scripts`. If any usual script in `all` expects a condition, such as the
- * restore of a backup, that condition is not treated as rare in the other scripts either.
+ * Returns the functions that `scripts` call outside their `# Rarely:` branches. If a script of the typical recovery
+ * expects a condition, such as the restore of a backup, that condition is not treated as rare in any script.
  */
 function findUsualCode(
   scripts: readonly LocatedScript[],
@@ -130,7 +130,7 @@ function findUsualCode(
 }
 
 /**
- * Returns a function that builds one portion from the main sections of some scripts and a set of functions. It skips
+ * Returns a function that builds one portion to read from the own code of some scripts and a set of functions. It skips
  * the functions that an earlier portion has taken.
  */
 function createDivider(all: readonly LocatedScript[]) {

@@ -1,4 +1,4 @@
-// Arranges the changes of a plan for a reviewer: the usual recovery first, and rarer paths after it.
+// Arranges a bundle's declared changes for a reviewer: first those of a typical recovery, and then the rarer ones.
 
 import { type Change, isRare, readChangeList } from '../emit/changes/list.ts';
 import { summarizeScript } from '../emit/parts.ts';
@@ -8,7 +8,7 @@ import { getScriptPath, jobs, roles } from '../plan/jobs.ts';
 import { getFirstRecoveryHost, listCommands } from '../plan/steps.ts';
 
 export interface SummaryChange extends Omit<Change, 'step' | 'conditions'> {
-  /** Empty if there is none. */
+  /** The condition under which the change is made. Empty if it is always made. */
   readonly condition: string;
 }
 
@@ -34,14 +34,17 @@ export interface Example extends Pick<ScriptChanges, 'path' | 'similar'> {
   readonly isUsual: boolean;
 }
 
-/** Picks one script of each job, preferably the first that the expected recovery runs. `isPresent` selects among the hosts. */
+/**
+ * Picks one example of each kind of script, preferably the first that the expected recovery runs. Only hosts for which
+ * `isPresent` is true are considered.
+ */
 export function selectExamples(
   plan: Plan,
   isPresent = (_host: string) => true,
 ): readonly (Example & Script)[] {
   const first = getFirstRecoveryHost(plan);
   const { restoresBackup, totalLoss } = buildPlanView(plan);
-  // The phases start these scripts, so they are not steps of the plan.
+  // Phases 1 to 4 start these scripts themselves, so plan.json does not list them as steps.
   const started: readonly Role[] = [
     'check',
     ...(restoresBackup ? (['from-backup'] as const) : []),
@@ -55,7 +58,8 @@ export function selectExamples(
     const all = plan.scripts.filter(
       (script) => script.role === role && (script.host === null || isPresent(script.host)),
     );
-    // The recovery host does not rejoin, and no other server restores quorum.
+    // Prefer a copy that is likely to run: a script that restores quorum runs on the recovery host, and a script that
+    // rejoins a host runs on any other.
     const isLikely = ({ host }: Script) =>
       (host === first) === (jobs[role].runsOn === 'recovery host');
     const script = all.find(({ path }) => expected.has(path)) ?? all.find(isLikely) ?? all[0];
@@ -78,7 +82,7 @@ export function summarizeChanges(
     const listed = readChangeList(text);
     if (listed === undefined) return [];
     const usual = listed.filter((change) => !isRare(change));
-    // A change that the usual path makes too is not listed again among the rare ones.
+    // If a typical recovery makes a change too, it is not listed again among the rare ones.
     const rare = listed.filter(
       (change) =>
         !usual.some(({ command, line }) => command === change.command && line === change.line),

@@ -10,7 +10,7 @@ export interface ValueChange {
   readonly after: string | null;
 }
 
-/** The pseudo-value that each host has, so that an added or removed host shows up as a changed value. */
+/** Every host gets this extra value, so that an added or removed host shows up as a changed value. */
 export const hostPresence = 'in the cluster';
 
 /**

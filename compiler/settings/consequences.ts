@@ -1,4 +1,4 @@
-// Says what each setting does to a recovery, and which losses a bundle does not cover. The words are plain text.
+// Describes, in plain text, how each setting affects a recovery, and which losses a bundle does not cover.
 
 import { findOwnHost, getRemote } from '../inventory/off-host.ts';
 import { type InventoryText, recoveryObject } from '../inventory/schema.ts';

@@ -24,7 +24,9 @@ export interface Setting {
 
 type Omitted = typeof omittedDefaults.recovery;
 
-/** Returns a setting that a plan leaves out unless the inventory sets it, or else the default of that setting. */
+/**
+ * Returns the value of a setting that plan.json omits unless the inventory sets it, or its default if it is omitted.
+ */
 export function getSetting<Key extends keyof Omitted>(
   recovery: { readonly [Each in Key]?: Omitted[Each] | undefined },
   key: Key,

@@ -3,10 +3,15 @@
 /** `://USER:PASSWORD@`. Digits before a slash are a port, and a bracket begins an IPv6 address. */
 const inUrl = /(:\/\/[^\s"/:@[]{0,256}:)(?!\d+\\?\/)[^\s"]{1,1024}@/gu;
 
-/** `USER:PASSWORD@HOST:PATH`. Only a destination may be read this way, because a pinned image has the same form. */
+/**
+ * Matches `USER:PASSWORD@HOST:PATH`. Use it only on backup destinations, because IMAGE:TAG@sha256:DIGEST matches too.
+ */
 const beforeHost = /^([^/:@[]+:)[^/]+@(?=[^/:@]+:)/u;
 
-/** `USER:PASSWORD@HOST`, with anything after it. For rclone this is a remote and a path, as in `drive:me@example.com`. */
+/**
+ * Matches `USER:PASSWORD@HOST`, with anything after it. Use it only for rsync, because for rclone this form is a remote
+ * and a path, as in `drive:me@example.com`.
+ */
 const beforeRsyncHost = /^([^/:@[]+:)(?![/~:]).+@/u;
 
 /** A parameter of an rclone connection string, such as `:s3,secret_access_key=KEY:bucket`. */
@@ -24,7 +29,7 @@ export function maskTargetPassword(target: string, program?: string): string {
 }
 
 export function hasTargetPassword(target: string, program: string): boolean {
-  // A password may contain spaces, which in free text would end the URL.
+  // Remove spaces first, because a password may contain them, and the pattern for URLs would stop there.
   const joined = target.replace(/\s/gu, '');
   return maskTargetPassword(joined, program) !== joined;
 }

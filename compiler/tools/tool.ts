@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { line, type ValueOf } from '../cluster/hosts.ts';
 
-/** Bundled together or not at all. */
+/** The etcd tools, which are bundled either all together or not at all. */
 export const etcdTools = ['etcd', 'etcdctl', 'etcdutl'] as const;
 export const toolNames = [...etcdTools, 'jq', 'age'] as const;
 export type ToolName = (typeof toolNames)[number];

@@ -1,5 +1,6 @@
-// The operator's rules in a simulated cluster, where faults provoke errors that no lab meets. The operator does what the
-// scripts print, and knows only which machines are lost for good.
+// How the scripted operator reacts to the scripts' output in a simulated cluster. Injected faults cause errors here
+// that the tests on real clusters never see. The operator follows the printed advice, and knows only which machines are
+// permanently lost.
 
 import type { Incident } from '../incident.ts';
 import { Finding } from '../invariants.ts';
@@ -16,7 +17,7 @@ import {
 } from './operator.ts';
 import { finish, getClosingLine, isFinished, logIn } from './rules.ts';
 
-/** What the operator knows. */
+/** What the scripted operator knows about the incident, and remembers between commands. */
 export interface Notes {
   readonly incident: Incident;
   /** The backup that was copied off the first host before the incident. */
@@ -85,10 +86,13 @@ function removeHosts(situation: Context, hosts: readonly string[], flag = '--rep
   return recoverOn(situation.notes.recoveryHost, `${flag} ${hosts.join(',')}`);
 }
 
-/** Goes to a host or, if it no longer exists, takes the alternative that the script must have offered. */
+/**
+ * Returns the step that continues on a host. If that host no longer exists, returns the alternative that the script
+ * must have offered.
+ */
 function goTo(situation: Context, host: string, printed = recoverOn(host)): Step {
   if (fateOf(situation, host) !== 'gone') return printed;
-  // On a terminal, the alternative is an answer.
+  // On a terminal, recover.sh offers the alternative as an answer to its prompt, and not as a command.
   if (situation.output.includes(`If ${host} will not return after all`))
     return recoverOn(situation.notes.recoveryHost);
   const named = [...situation.output.matchAll(/recover\.sh((?: --(?:replace|retire) [\w,-]+)+)/gu)]
@@ -100,7 +104,7 @@ function goTo(situation: Context, host: string, printed = recoverOn(host)): Step
   return followRemoval(situation, recoverOn(situation.notes.recoveryHost, named));
 }
 
-/** Takes a printed command that gives up hosts, unless one of them is intact. */
+/** Follows a printed command that replaces or retires hosts, unless one of those hosts is intact. */
 function followRemoval(situation: Context, step: Step): Step {
   const hosts = step.options.filter((_, at) =>
     /^--re(place|tire)$/u.test(step.options[at - 1] ?? ''),
@@ -109,13 +113,13 @@ function followRemoval(situation: Context, step: Step): Step {
   return step;
 }
 
-/** Reactions to an error and its fix. The first match counts. */
+/** The operator's reaction to each error message and its "Fix:" line. The first matching pattern is used. */
 const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [/add (--host HOST )?--address (?:ADDRESS|with)/u, addOwnAddress],
   [
     /then add --fenced (\S+)/u,
     (situation, hosts) => {
-      // This host is named for the machine that it has left behind.
+      // If the list names the current host, it means that host's old machine, so the current one stays on.
       for (const host of hosts.split(',')) if (host !== situation.step.host) powerOff(host);
       return addFlag(situation, '--fenced', hosts);
     },
@@ -329,11 +333,17 @@ export function listRules(notes: Notes): readonly Rule[] {
   ];
 }
 
-/** A run on a host whose turn has not come names the right one, and fails. */
+/**
+ * Whether the run ended by sending the operator on. If it is another host's turn, recover.sh names that host and exits
+ * with a nonzero status, but prints no error.
+ */
 const isHandOver = ({ status, output }: Situation): boolean =>
   status === 0 || (!output.includes('ERROR: ') && getClosingLine(output).startsWith('Next: '));
 
-/** Unfinished business comes before a hand-over to the next host. */
+/**
+ * Runs the steps that the operator has postponed before moving on to the next host, unless the script's last line asks
+ * to replace, retire or join a host.
+ */
 const resumeAgenda: Rule = ({ later, output }) => {
   const isUrgent = /run: bash recover\.sh --(replace|retire|join) /u.test(getClosingLine(output));
   return later.length > 0 && !isUrgent ? [] : undefined;

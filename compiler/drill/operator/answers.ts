@@ -1,10 +1,10 @@
-// What the operator types when recover.sh asks on a terminal.
+// What the scripted operator types at the prompts of recover.sh.
 
 import { wasPartitioned } from '../incident.ts';
 import { changeWorld, readWorld } from '../world.ts';
 import { hasDamagedData, hasLostDisk, type Notes } from './advice.ts';
 
-/** The first that matches the end of the screen counts. */
+/** The prompts of recover.sh. The first pattern that matches the end of the output is used. */
 const questions = [
   ['zone', /Zone \S+ \((.*)\) \[re.*\]: $/u],
   ['fate', /(\S+) \(\S+\) \[re\w+\]: $/u],
@@ -21,7 +21,7 @@ export type Answers = Readonly<
   Record<(typeof questions)[number][0], (captured: string, screen: string) => string>
 >;
 
-/** Those of an operator on this host who tells the truth, and confirms every step. */
+/** Returns the answers of an operator on this host who tells the truth and confirms every step. */
 export function createAnswers(notes: Notes, host: string): Answers {
   return {
     fate: (lost) => getTrueFate(notes, lost),
@@ -47,7 +47,10 @@ export function createAnswers(notes: Notes, host: string): Answers {
   };
 }
 
-/** Returns nothing unless the screen ends with a question. Answering may change the world, so the caller decides when. */
+/**
+ * Returns a function that answers the prompt at the end of the output, or undefined if there is no prompt. Answering
+ * may power off simulated hosts, so the caller decides when to call that function.
+ */
 export function findAnswer(answers: Answers, screen: string): (() => string) | undefined {
   for (const [name, pattern] of questions) {
     const match = pattern.exec(screen);

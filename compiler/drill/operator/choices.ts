@@ -1,6 +1,6 @@
-// Reads the screen on which the operator chooses between the diverged instances of a node.
+// Parses the output in which the operator is asked to choose between the diverged instances of a database node.
 
-/** Returns the choices for a node such as `app:n1`, those with the most commits of their own first. */
+/** Returns the instances of a node such as `app:n1`, starting with the one that has the most commits of its own. */
 export function readChoices(output: string, scope: string) {
   const screens = output.split(`${scope} stays read-only until you choose its primary`).slice(1);
   const [screen = ''] = screens.at(-1)?.split('that you do not keep') ?? [];

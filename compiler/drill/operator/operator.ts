@@ -1,8 +1,6 @@
-// The scripted operator of every lab and of the simulation: runs recover.sh, and does what it says.
-//
-// It reads what a person reads and pastes the printed command. `recover.sh --json` cannot steer it: that is a dry run,
-// which would prolong the outage that the labs time.
-// So the operator asks for it only at the end, in confirmFinished.
+// The scripted operator, which drills and tests use: it runs recover.sh, reads the output as a person would, and runs
+// the command that is printed there. It does not use `recover.sh --json` to find the next step, because that extra dry
+// run would prolong the outage that the tests measure. It uses --json only at the end, in confirmFinished.
 
 /** One command on one host. */
 export interface Step {
@@ -27,16 +25,18 @@ export interface Situation extends Run {
 
 export type Ending = 'finished' | 'quorum returned' | 'stopped';
 
-/** The steps that take the place of the one that has just run, that step again, or the end. */
+/** What to do after a step: run these steps next, retry the same step, or stop. */
 export type Reaction = readonly Step[] | 'retry' | Ending;
 
-/** Returns undefined if the output has no advice of its kind. */
+/** Reacts to one kind of advice in a script's output. Returns undefined if the output has no such advice. */
 export type Rule = (situation: Situation) => Reaction | undefined | Promise<Reaction | undefined>;
 
-/** What the operator needs from a lab. */
+/** What the scripted operator needs from the real or simulated cluster that it works on. */
 export interface Adapter {
   readonly run: (step: Step) => Run | Promise<Run>;
-  /** The advice that is expected in this lab. The first rule that reacts counts, and any other advice fails the test. */
+  /**
+   * The rules for the advice that is expected here. The first rule that reacts is used. Other advice fails the test.
+   */
   readonly rules: readonly Rule[];
   readonly maxCommands: number;
   readonly stopsBefore?: ((step: Step) => boolean) | undefined;
@@ -72,7 +72,7 @@ async function react(rules: readonly Rule[], situation: Situation): Promise<Reac
   throw new Error([title, ...output.trimEnd().split('\n').slice(-60)].join('\n'));
 }
 
-/** Repeats the last step of a recovery with --json, which must agree that nothing but a decision is left. */
+/** Repeats the last step of a recovery with --json, to confirm that no work remains, except for a human decision. */
 export async function confirmFinished(run: Adapter['run'], last: Step): Promise<void> {
   const { status, output } = await run(addOptions(last, '--json'));
   const json = /^\{$.*^\}$/msu.exec(output)?.[0] ?? '{}';
@@ -85,7 +85,7 @@ export async function confirmFinished(run: Adapter['run'], last: Step): Promise<
   }
 }
 
-/** Takes the options as they were printed. */
+/** Returns the step that runs recover.sh on a host. `options` is the text that a script has printed. */
 export function recoverOn(host: string, options = ''): Step {
   return { host, script: 'recover.sh', options: options.split(' ').filter(Boolean) };
 }

@@ -1,11 +1,15 @@
-// What the operator does about held nodes. That advice stands above a script's last line.
+// How the scripted operator reacts to database nodes whose promotion is on hold. The scripts print that advice in the
+// middle of their output, and not on the last line.
 
 import { changeWorld, readHost } from '../world.ts';
 import type { Notes } from './advice.ts';
 import { readChoices } from './choices.ts';
 import { getOption, recoverOn, type Situation, type Step, setOption } from './operator.ts';
 
-/** Runs the systemctl commands that a script asks for on other hosts. Returns the commands to run before this one again. */
+/**
+ * Follows the advice about a held database node, and runs any systemctl commands that it asks for on other hosts.
+ * Returns the steps to take before the current one is repeated.
+ */
 export function followPromotionAdvice(
   { incident, recoveryHost }: Notes,
   { step, status, output }: Situation,
@@ -15,7 +19,7 @@ export function followPromotionAdvice(
   )) {
     changeWorld(`start_patroni ${instance}`);
   }
-  // Only the last report on the node counts.
+  // The output may report on the database node several times. Use only the last report.
   const report = output.split(/^(?=Promoting |WARNING: app:n1 )/mu).at(-1) ?? '';
   const find = (pattern: RegExp) => pattern.exec(report)?.slice(1) ?? [];
   const isStuck = status === 75 || /^Next: (?:choose the primary|give .* a primary)/mu.test(output);
@@ -34,7 +38,7 @@ export function followPromotionAdvice(
   if (host !== undefined && named !== undefined)
     return [recoverOn(host, `--promote ${named}`), recoverOn(recoveryHost)];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
-  // Only a reattachment gives an instance the new addresses.
+  // An instance learns the hosts' new addresses only when its host is reattached, which `rejoin: guide` never does.
   const isCutOff =
     isStuck && incident.rejoin === 'guide' && incident.hosts.some((one) => one.newAddress);
   if (

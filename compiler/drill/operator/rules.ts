@@ -1,4 +1,4 @@
-// The advice that more than one lab follows.
+// The scripted operator's rules that the simulation and the tests on real clusters share.
 
 import {
   addOptions,
@@ -12,30 +12,33 @@ import {
 
 interface Destination {
   readonly step: Step;
-  /** The script that is due there, with its target, if recover.sh has named it. */
+  /** The script to run on that host, with its --target option, if recover.sh has named it. */
   readonly due?: string | undefined;
 }
 
-/** Does whatever a lab needs before a login, such as powering the host on. Returns the steps to take. */
+/** Prepares a host for the operator's login, for example by powering it on. Returns the steps to take there. */
 export type Travel = (
   destination: Destination,
   situation: Situation,
 ) => readonly Step[] | Promise<readonly Step[]>;
 
-/** The `text` of `recover.sh --json`. */
+/** Returns the last line of the output, which `recover.sh --json` reports as `text`. */
 export const getClosingLine = (output: string): string => output.trimEnd().split('\n').at(-1) ?? '';
 
 const needsDecision = ({ status, output }: Run): boolean =>
   status === 3 && /The cluster is back, but .* needs your decision/u.test(getClosingLine(output));
 
-/** Also if a database still needs its owner's decision, which is not for the operator of a test to make. */
+/**
+ * Whether the recovery is finished. A database that awaits its owner's decision counts as finished, because the
+ * scripted operator must not make that decision.
+ */
 export const isFinished = ({ status, output }: Run): boolean =>
   needsDecision({ status, output }) ||
   (status === 0 && getClosingLine(output).includes('The recovery is finished'));
 
 export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
 
-/** Pastes the command of the closing line on the host that it names. */
+/** Returns a rule that runs the command from the output's last line, on the host that this line names. */
 export function logIn(travel: Travel): Rule {
   return (situation) => {
     const handOver =
@@ -46,7 +49,7 @@ export function logIn(travel: Travel): Rule {
   };
 }
 
-/** The host that the verification misses. */
+/** Returns the host that the verification reports as not having rejoined, if any. */
 export const findMissingHost = (output: string): string | undefined =>
   /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
 
@@ -57,7 +60,7 @@ export function visitMissingHost(travel: Travel): Rule {
   };
 }
 
-/** Takes the advice of a timeout, until every limit is 16 times as long. */
+/** After a timeout, retries with the --wait-factor that the script suggests, up to a factor of 16. */
 export const waitLonger: Rule = ({ step, output }) => {
   const factor = /Fix: run this script again with --wait-factor (4|16),/u.exec(output)?.[1];
   return factor === undefined ? undefined : [setOption(step, '--wait-factor', factor)];

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# The shell of a drill, on one machine. Whatever concerns another machine is a request to ../shell.ts, which then
-# starts the next shell.
+# Sets up the user's shell on one simulated host of a drill. A command that involves another host, such as ssh, exits
+# this shell with a request to ../shell.ts, which carries it out and starts the next shell.
 source /world
 PATH+=':/drill/bin' HISTFILE=/drill/history PS1="(drill) root@${WORLD_HOST}:\w# " PROMPT_COMMAND=pass_time
 export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent
@@ -13,14 +13,14 @@ drill() {
 
 ssh() { if (($# == 1)); then drill ssh "${1#*@}"; else command_not_found_handle 'ssh with options or a command'; fi; }
 
-# This shell is root's already.
+# The shell already runs as root, so sudo only has to run the command.
 sudo() {
   while [[ "${1:-}" =~ ^(-[EHins]+|--)$ ]]; do shift; done
   if [[ "${1:-}" == -* ]]; then command_not_found_handle "sudo $1"; else "$@"; fi
 }
 
-# The imitations know only the forms that the scripts use, and could answer any other wrongly. So a person gets only
-# the forms that the recipes ask for.
+# The fake programs implement only the arguments that the scripts use, and could answer others wrongly. The user may
+# therefore run them only with the arguments that the manual asks for.
 run_if_simulated() {
   local pattern="$1" words=("${@:2}")
   if [[ "${words[*]:1}" =~ ^(${pattern})$ ]]; then command "${words[@]}"; else command_not_found_handle "${words[*]}"; fi
@@ -33,7 +33,7 @@ etcdctl() { command_not_found_handle etcdctl; }
 psql() { command_not_found_handle psql; }
 ip() { command_not_found_handle ip; }
 
-# Each command takes 15 s, in which applications write.
+# Advances the simulated clock by 15 s for each command that the user types. Applications write in the meantime.
 pass_time() {
   PATH="${WORLD_SUITE}/tools" bash -c 'trap "" INT; source "${WORLD_HOME}/outside.bash"; tick 15; write_to_clusters'
 }

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Builds a world from a plan: first the healthy cluster, then the incident.
+# Builds a simulated cluster from plan.json: first the healthy cluster, then the incident.
 
-# Creates an empty world. The other functions need state.bash and the model.
+# Creates an empty simulation. The other functions here need state.bash and the files in model/ to be loaded.
 create_world() {
   mkdir -p "${WORLD}"/{disk,run,pending,faults,processes,tmp} \
     "${WORLD}"/state/{host,service,node,network,database-service,record,members,database,job,names,recovered} \
@@ -96,7 +96,7 @@ install_unit() {
   put "host/${host}/drop-ins" ''
 }
 
-# The saved snapshot and the stack file that the inventory names.
+# Writes the saved snapshot and the stack file at the paths that the inventory names.
 write_recovery_files() {
   local host disk path
   take host recovery
@@ -129,8 +129,8 @@ pin_snapshot() {
   printf 's/^%s/%s/\n' "${sum%% *}" "${pinned}" >"${WORLD}/sums"
 }
 
-# One database, with a node on every server and on the first ten clients that survive. Every node subscribes to every
-# other, so a node on each of 1,000 hosts would mean a million subscriptions.
+# Creates one database, with a node on every server and on the first ten client hosts that survive. Every node
+# subscribes to every other, so a node on each of 1,000 hosts would mean a million subscriptions.
 build_database() {
   local host clients=0
   local -a nodes=()
@@ -144,20 +144,20 @@ build_database() {
   deploy_database app
 }
 
-# Every host that the inventory does not call alive loses its power, or its machine.
+# Powers off or replaces every host whose state in the inventory is not `alive`.
 cause_incident() {
   local host
   for host in "${HOSTS[@]}"; do
     if ! is "host/${host}/state" alive; then switched_off "${host}"; fi
     if is "host/${host}/state" replaced; then
       replaced "${host}"
-      # The inventory describes the new machine.
+      # The machine ID in the inventory is that of the replacement machine.
       cp -- "${STATE_DIR}/host/${host}/machine-id" "${WORLD}/disk/${host}/etc/"
     fi
   done
   take host recovery
   if is "host/${host}/state" replaced; then
-    # The operator has put back everything except etcd/.
+    # Assume that the operator has restored the whole data directory, except for etcd/.
     give_certificates "${host}"
     give_config "${host}" server "first-secret-of-${host}"
     write_file "${DATA}/instances/db-1/base" 'the data of Postgres'

@@ -68,12 +68,13 @@ runs_etcd() {
   is "host/$1/cp" stuck noquorum intact serving && is "host/$1/mode" server
 }
 
-# A stalled process accepts connections and answers nothing.
+# Succeeds if the host's process is stalled: it accepts connections, but never answers.
 is_stalled() {
   is "host/$1/mute" yes
 }
 
-# Succeeds if this etcd, started by a script, still runs. Process ids are reused from run to run.
+# Succeeds if an etcd that a script has started is still running. Its process ID alone does not show that, because the
+# IDs are reused from run to run.
 is_alive() {
   [[ "/proc/$1/exe" -ef "${WORLD_SUITE}/holders/sleep" ]]
 }
@@ -133,12 +134,13 @@ has_leader() {
   return 1
 }
 
-# Sets CLUSTER_ID. Like real ids, it is too long for the numbers of jq 1.6.
+# Sets CLUSTER_ID. Like a real etcd cluster ID, it has too many digits for jq 1.6 to represent exactly.
 take_cluster_id() {
   take CLUSTER_ID "cluster-number-$1" 14841639068965178418
 }
 
-# Succeeds if a member and a client with these files trust each other. Otherwise sets TLS_ERROR, and curl's TLS_STATUS.
+# Succeeds if an etcd member and a client with these certificate files trust each other. Otherwise sets TLS_ERROR, and
+# sets TLS_STATUS to the exit status that curl would have.
 check_tls() {
   local ca_file="$1" certificate_file="$2" ca own_ca certificate issued
   take issued "host/${WORLD_HOST}/certificates"
@@ -154,7 +156,7 @@ check_tls() {
   [[ "${certificate}" == "${issued}" ]] || openssl verify -CAfile "${ca_file}" "${certificate_file}" &>/dev/null
 }
 
-# Postgres needs its data and, in a Swarm, a service that is bound to the host's present node.
+# Succeeds if Postgres runs on the host. It needs its data and, on Swarm, a service bound to the host's Swarm node.
 runs_postgres() {
   local host="$1" node DATA
   data_of "${host}"
@@ -163,7 +165,8 @@ runs_postgres() {
     && can_find_etcd "${DATA}/instances/db-1/configs/patroni.yaml"
 }
 
-# Once a host has moved, a configuration file must name the address of a member that is running.
+# Succeeds if a configuration file leads to etcd. Once any host has changed its address, the file must name the address
+# of a running member.
 can_find_etcd() {
   local file="$1" text member url
   [[ -e "${STATE_DIR}/moves" && -e "${file}" ]] || return 0

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# copy_world FROM TO. The record of phase 1 identifies the data by inode, so it is rewritten to match the copy.
-# Earlier releases named that record `seal`.
+# copy_world FROM TO copies a simulated cluster. The checkpoint file of phase 1 identifies the etcd data by inode, so
+# that file is rewritten to match the copy. Earlier releases named the file `seal`.
 copy_world() {
   local record folder run old sum copied
   cp -a -- "$1" "$2"

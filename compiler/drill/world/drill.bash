@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What a drill adds to the world: the bundle on every host, the start guard, and programs for a person.
+# Adds what only a drill needs to the simulated hosts: the bundle, the start guard, and programs for the user's shell.
 
 build_drill() {
   local plan="$1" bundle_directory="$2" socket host
@@ -10,12 +10,12 @@ build_drill() {
   : >"${WORLD}/oversleep"
   socket=$(jq -r '.cluster.dockerSocket // "/run/docker.sock"' "${plan}")
   for host in "${HOSTS[@]}"; do link_socket "${host}" "${socket/#\/var\/run\///run/}"; done
-  # The sandbox has only one user.
+  # The sandbox has only one user, so chown is replaced with a script that does nothing.
   printf '#!/bin/bash\n' >"${WORLD_SUITE}/tools/chown"
   install_shell_commands
 }
 
-# Writes the start guard for each server, with the functions of the scripts that `library` has.
+# Writes the start guard for each server, using the functions that the file `library` defines.
 # shellcheck disable=SC2034 # get_start_guard_script reads these variables
 install_start_guards() {
   local library="$1" HOST DATA_DIR SERVICE url folder
@@ -48,7 +48,7 @@ link_socket() {
   ln -s /run/docker.sock "${link}"
 }
 
-# The scripts set their own PATH, and so do not see these.
+# Installs extra commands for the user's shell. The scripts set their own PATH, so they cannot use these.
 install_shell_commands() {
   local command path
   mkdir /drill/bin

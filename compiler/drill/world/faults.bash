@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Faults that tests inject into faked calls. README.md lists them. Only `fake` loads this file.
 
-# Returns if the call is to be answered as usual.
+# Applies the injected faults that match this call. If this function returns, the call is answered as usual.
 apply_faults() {
   local call="${COMMAND} $*" pattern
   if [[ -d "${WORLD}.cuts" ]]; then save_cut; fi
@@ -26,8 +26,8 @@ kill_script() {
   exit 137
 }
 
-# Copies the world as it is before each change. An etcd that starts in the background is a change while its script
-# sleeps, so sleep waits for the copy.
+# Saves a copy of the simulation before each change, which shows what an interruption at that point would leave. A
+# script starts etcd in the background and then sleeps, so sleep waits until that copy is complete.
 save_cut() {
   local lock
   [[ "${MARK}" == M || "${COMMAND}" == sleep ]] || return 0
@@ -103,15 +103,15 @@ to_seconds() {
   esac
 }
 
-# take_time SECONDS ARGUMENT...: the call needs that long. If its own limit or that of timeout is shorter, it exits
-# as the real command would.
+# take_time SECONDS ARGUMENT... simulates a call that takes SECONDS. If a timeout in its arguments, or that of the
+# `timeout` command, is shorter, it exits as the real command would.
 take_time() {
   local needed="$1" limit own_limit=86400 status=124 lock
   to_seconds limit "${LIMIT}"
   if [[ "${COMMAND}" == etcdctl && "$*" != *'snapshot save'* ]]; then own_limit=5; fi
   if [[ "$*" =~ .*--(max-time|command-timeout)[=\ ]([0-9a-z.]+) ]]; then to_seconds own_limit "${BASH_REMATCH[2]}"; fi
   if ((own_limit < limit)); then limit="${own_limit}" status=1; fi
-  # Scripts probe hosts in parallel.
+  # Lock the clock while advancing it, because scripts probe several hosts in parallel.
   exec {lock}<"${WORLD}/uptime"
   flock "${lock}"
   advance_clock "$((needed < limit ? needed : limit))"

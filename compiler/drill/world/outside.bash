@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck source-path=SCRIPTDIR
-# Loads the entire world for code that runs outside its machines: the drill, the bats helpers and the simulation.
+# Loads the whole simulation for code that runs outside the simulated hosts: the drill and the tests.
 shopt -s nullglob
 umask 077
 WORLD_HOST="${WORLD_HOST:-nobody}"

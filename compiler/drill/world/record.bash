@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Records each change next to a copy of the script that makes it, for test/changes/check.ts. The suite keeps the records
-# of all its worlds, and a world that has a directory for them also keeps its own.
+# Records each call that changes something, next to a copy of the script that made it, for test/changes/check.ts. The
+# calls go to WORLD_SUITE/changes, which a whole test run shares, and also to WORLD/changes if that exists.
 
 record_change() {
   local script="/proc/${CLEAN:-}/fd/255" note="/tmp/script-${CLEAN:-}" directory name former address
@@ -8,7 +8,7 @@ record_change() {
   if [[ ! -d "${WORLD_SUITE}/changes" || ! -f "${script}" || -e "${WORLD}.unrecorded" ]]; then return 0; fi
   if [[ ! -s "${note}" ]]; then note_script "${script}" "${note}"; fi
   read -r name <"${note}"
-  # The lists have the inventory's addresses.
+  # Put the old addresses back, because a script's list of declared changes has the addresses of the inventory.
   if [[ -e "${STATE_DIR}/moves" ]]; then
     while read -r former address; do set -- "${@//"${address}"/${former}}"; done <"${STATE_DIR}/moves"
   fi
@@ -17,7 +17,7 @@ record_change() {
   done
 }
 
-# Copies the script, and notes the name of its records: its digest, and the flags that it was given.
+# Copies the script, and saves the name under which its calls are recorded: its digest, followed by its flags.
 note_script() {
   local script="$1" note="$2"
   local digest directory argument flags=''

@@ -1,7 +1,8 @@
 # shellcheck shell=bash
-# The first process of a drill, in new user, mount, network and process namespaces. It replaces the root file system with
-# one in memory, which has this computer's programs and libraries, read-only, and none of its data, sockets or disks.
-# It then prints its process id, and lives until its input is closed. With it, the kernel removes everything.
+# The first process of a drill, in new user, mount, network and process namespaces. It replaces the root file system
+# with one in memory, which has this computer's programs and libraries, read-only, and none of its data, sockets or
+# disks. It then prints its process ID, and runs until its input is closed. When it exits, the kernel removes the whole
+# sandbox.
 set -euo pipefail
 read -r pid _ </proc/self/stat
 

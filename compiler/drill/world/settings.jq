@@ -1,4 +1,4 @@
-# Turns a plan into the world's first state. Prints the host ids, and then one line per value: FILE VALUE.
+# Turns plan.json into the simulation's initial state. Prints the host IDs, and then one line per value: FILE VALUE.
 def lines($prefix): to_entries[] | .key as $key | [.value] | flatten[] | values | "\($prefix)\($key) \(.)";
 
 (.recovery + {host: (.recovery.host // .cluster.hosts[0].id)}) as $recovery | .cluster

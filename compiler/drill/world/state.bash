@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# Reads and writes the state of the world: small files below WORLD/state, so that tests can edit and compare it.
-# Every faked call loads this file, and processes dominate the cost of a test. That is why functions
-# throughout the world return values in variables instead of printing them.
+# Reads and writes the simulation's state: small files below WORLD/state, so that tests can edit and compare it. Every
+# call of a fake program loads this file, and starting processes dominates the cost of a test. That is why the
+# simulation's functions return values in variables instead of printing them.
 STATE_DIR="${WORLD}/state"
 HOSTS=("${STATE_DIR}"/host/*)
 HOSTS=("${HOSTS[@]##*/}")
 
-# The world's time is the real time plus the seconds that scripts have slept or waited.
+# The simulated time is the real time plus the seconds that scripts have slept or waited.
 read -r UPTIME _ <"${WORLD}/uptime"
 UPTIME="${UPTIME%%.*}"
 printf -v CLOCK '%(%s)T' -1
@@ -21,12 +21,12 @@ take() {
   fi
 }
 
-# put FILE TEXT
+# put FILE TEXT writes a state file.
 put() {
   printf '%s\n' "$2" >"${STATE_DIR}/$1"
 }
 
-# is FILE VALUE... succeeds if the state file holds one of the values. A missing file holds ''.
+# is FILE VALUE... succeeds if the state file contains one of the values. A missing file counts as ''.
 is() {
   local actual expected
   take actual "$1"
@@ -36,7 +36,7 @@ is() {
   return 1
 }
 
-# Fails the test: a script has asked something that the fakes do not implement.
+# Fails the test, because a script has made a call that the fake programs do not implement.
 unsupported() {
   printf 'not simulated: %s %s\n' "${COMMAND:-}" "$1" | tee -a "${WORLD}/unsupported" >&2
   exit 97
@@ -47,7 +47,7 @@ violation() {
   printf '%s\n' "$1" >>"${WORLD}/violations"
 }
 
-# Loads the rules by which the world changes. Read-only calls do without them.
+# Loads the files in model/, which simulate how the cluster reacts to a change. Read-only calls do not need them.
 load_model() {
   local file
   if declare -F tick >/dev/null; then return 0; fi
@@ -57,7 +57,7 @@ load_model() {
   done
 }
 
-# The file is mounted at /proc/uptime, so it is overwritten in place.
+# Advances the simulated clock. Its file is mounted at /proc/uptime, so it must be overwritten in place.
 advance_clock() {
   local seconds="$1"
   read -r UPTIME _ <"${WORLD}/uptime"

@@ -1,10 +1,11 @@
 # shellcheck shell=bash
-# What all worlds of a drill or a test run share, in WORLD_SUITE: the machines' commands, a CA, and recorded API responses.
+# Creates what all simulated clusters of a drill or a test run share, in WORLD_SUITE: the hosts' commands, a CA, and
+# recorded API responses.
 
-# WORLD_SUITE/world must be a copy of this directory.
+# Sets up WORLD_SUITE. The caller must already have copied this directory to WORLD_SUITE/world.
 create_suite() {
   mkdir -p "${WORLD_SUITE}"/{bin,ca,holders,machine,played,tools}
-  # Every faked call parses these files. Line numbers stay as they are.
+  # Every call of a fake program parses these files, so blank their comments for speed. Line numbers do not change.
   find "${WORLD_SUITE}/world" \( -name '*.bash' -o -name fake \) -exec sed -i -E '2,$ s/^ *(#.*)?//' '{}' +
   install_commands
   create_socket "${WORLD_SUITE}" docker.sock
@@ -12,7 +13,8 @@ create_suite() {
   extract_answers
 }
 
-# bin/ becomes /usr/bin of every machine, so a script that runs any other command fails. The fakes use tools/.
+# Fills bin/, which becomes /usr/bin on every simulated host, so a script that runs any other command fails. The fake
+# programs themselves use the real ones in tools/.
 install_commands() {
   local command paths
   local -a simulated=(chattr curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rclone rsync ss systemctl)
@@ -29,7 +31,7 @@ install_commands() {
   ln -s -t "${WORLD_SUITE}/bin" "${real[@]/#/${WORLD_SUITE}/tools/}"
   for command in "${simulated[@]}" "${wrapped[@]}"; do ln -s "${WORLD_SUITE}/world/fake" "${WORLD_SUITE}/bin/${command}"; done
   ln -s bash "${WORLD_SUITE}/bin/sh"
-  # A fake etcd runs this copy. It keeps its name, by which uutils knows what to be.
+  # A fake etcd process is this copy of sleep. It keeps that name, because uutils chooses its behaviour by name.
   cp -- "${WORLD_SUITE}/tools/sleep" "${WORLD_SUITE}/holders/sleep"
 }
 
@@ -46,7 +48,7 @@ create_socket() (
   [[ -S "${name}" ]]
 )
 
-# The cluster's CA, and a stranger's.
+# Creates the cluster's CA, and an unrelated CA for certificates that must be rejected.
 create_authorities() {
   local ca="${WORLD_SUITE}/ca" name
   for name in ca stranger; do
@@ -69,7 +71,7 @@ issue_certificates() {
       | openssl x509 -req -CA "${ca}/ca.crt" -CAkey "${ca}/ca.key" -set_serial "1${RANDOM}" -days 30 \
         -extfile "${draft}/extensions" -out "${draft}/etcd-${kind}.crt"
   done 2>/dev/null
-  # A test that runs in parallel may have been faster.
+  # Ignore a failure, because a test that runs in parallel may have created the same certificates first.
   mv -T -- "${draft}" "${ca}/${folder}" 2>/dev/null || true
 }
 

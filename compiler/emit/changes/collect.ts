@@ -57,7 +57,7 @@ interface Path {
   readonly conditions: readonly Condition[];
 }
 
-/** Returns the changes that the script's `preflight` and `apply` can reach, in the order of execution. */
+/** Returns the declared changes that the script's `preflight` and `apply` can reach, in the order of execution. */
 export function collectChanges({ main, library, constants }: Source): DeclaredChange[] {
   const own = indexOwnFunctions(main);
   const isFunction = (word: string) => own.has(word) || library.has(word);
@@ -142,7 +142,7 @@ function readDeclarations(
     const [, kind, declared, note = ''] = declarationPattern.exec(text) ?? [];
     const command = declared === undefined ? undefined : expandText(declared, outer.scope);
     if (command === undefined) return [];
-    // A declaration directly above a step belongs to that step.
+    // If a `# Change:` comment is directly above a call of `step`, the change belongs to that step.
     const [path = outer] = flatten(node.children)
       .map((child) => enterStep(outer, child, isFunction))
       .filter((inner) => inner !== outer);

@@ -5,7 +5,7 @@ import { upgradeChangeList } from '../../earlier/scripts.ts';
 
 export interface Condition {
   readonly text: string;
-  /** True if the condition does not hold in the usual recovery. */
+  /** True if the condition comes from a `# Rarely:` comment, and so is false in a typical recovery. */
   readonly isRare: boolean;
 }
 
@@ -29,7 +29,7 @@ export interface DeclaredChange {
 }
 
 export interface Change extends DeclaredChange {
-  /** The line of its declaration in the script. */
+  /** The line of the script on which a comment declares this change. */
   readonly line: number;
 }
 
@@ -81,8 +81,9 @@ export function formatChangeList(changes: readonly DeclaredChange[]): string {
 }
 
 /**
- * Returns the rows of the table CHANGES, which show_planned_changes reads: the step, the option without which the change
- * is not made, the step's conditions, and the change. A variable is written as %{NAME}, which needs no escaping in bash.
+ * Returns the rows of the bash array CHANGES, which show_planned_changes prints in a dry run. Each row has the step,
+ * the option that the change requires, the step's conditions, and the change. A variable is written as %{NAME}, which
+ * needs no escaping in bash.
  */
 export function formatChangeTable(changes: readonly DeclaredChange[]): readonly string[] {
   const listed = groupByStep(changes).flatMap(([, each]) => each);

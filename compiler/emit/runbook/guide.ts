@@ -9,7 +9,7 @@ import { render } from '../render.ts';
 import { buildPlanView } from '../scripts/view.ts';
 import type { Templates } from '../templates.ts';
 
-/** A section of the guide and its scripts in a plan. */
+/** A section of pgEdge's recovery guide, and the scripts of this bundle that perform it. */
 export interface GuideRow {
   readonly guide: string;
   readonly title: string;
@@ -65,7 +65,7 @@ const sections: readonly (readonly [guide: string, title: string, because: strin
   ['8.4', 'Verify the etcd cluster', ''],
 ];
 
-/** All sections in the order of the guide. */
+/** Returns a row for each section of pgEdge's recovery guide, in the guide's order. */
 export function buildGuideRows(plan: Plan, templates: Templates): readonly GuideRow[] {
   const view = { ...buildPlanView(plan), host: { id: 'HOST' } };
   const listSections = memoize(

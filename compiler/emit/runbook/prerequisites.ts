@@ -60,7 +60,7 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
   return requirements;
 }
 
-/** Lists the consequences of the inventory's non-default options. */
+/** Lists the effects of the inventory's non-default options that the operator should know before starting. */
 export function listCaveats({ cluster, recovery }: Plan) {
   // With systemd, the verify script never restarts a host.
   const restart = cluster.orchestrator === 'swarm' ? recovery.restart : null;

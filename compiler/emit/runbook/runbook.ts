@@ -181,8 +181,8 @@ function listCronJobs(plan: Plan) {
 }
 
 /**
- * The runbook shows "Cannot be undone" only for these scripts, at which the operator makes a decision. If the scripts
- * that merely follow had the warning too, these would not stand out.
+ * The runbook shows "Cannot be undone" only for these scripts, because the operator makes a decision before each of
+ * them. If the scripts that merely follow had the warning too, these would not stand out.
  */
 const pointsOfNoReturn: ReadonlySet<Role> = new Set(['prepare', 'start', 'remove']);
 

@@ -16,7 +16,7 @@ type Value = Constants[string];
 /** Enough to save, restore or defragment etcd's 8 GiB quota at 2.5 MB/s. */
 const transferSeconds = 3600;
 
-/** The constants that name no host but the possible recovery hosts. */
+/** Returns the constants that describe the whole cluster. The only hosts that they name are possible recovery hosts. */
 export function getClusterConstants(plan: Plan): Constants {
   const { cluster, recovery } = plan;
   const deadlines = Object.entries({ ...recovery.deadlines, transfer: transferSeconds });
@@ -47,7 +47,7 @@ export function getClusterConstants(plan: Plan): Constants {
   };
 }
 
-/** The lists and tables of the hosts that a script knows. */
+/** Returns the bash arrays that describe the given hosts, such as their addresses and ports. */
 export function getHostTables(
   { cluster: { api }, recovery }: Plan,
   hosts: readonly Host[],
@@ -81,7 +81,10 @@ export function getHostTables(
   };
 }
 
-/** The values of a script in a host's folder. A shared script sets the same variables in select_local_host. */
+/**
+ * Returns the constants that describe the host on which a script runs, for a script in that host's folder. A script
+ * that all hosts share sets the same variables at run time, in select_local_host.
+ */
 export function getHostConstants({ cluster, quorum }: Plan, host: Host): Constants {
   const stackPrefix = `${cluster.stack}_`;
   return {
@@ -101,7 +104,10 @@ export function getHostConstants({ cluster, quorum }: Plan, host: Host): Constan
   };
 }
 
-/** The values of a script whose own host is the recovery host. Other scripts set those that they need in use_recovery_host. */
+/**
+ * Returns the constants for a script that runs on the recovery host. Scripts on other hosts set the ones that they need
+ * at run time, in use_recovery_host.
+ */
 export function getRecoveryConstants(plan: Plan, host: Host): Constants {
   const listTargets = (role: string) =>
     plan.steps.flatMap((step) =>
@@ -124,7 +130,7 @@ export function getRecoveryConstants(plan: Plan, host: Host): Constants {
 
 const listIds = (hosts: readonly Host[]) => hosts.map(({ id }) => id);
 
-/** The block of values: the bash declarations of the constants that are used. */
+/** Returns the bash declarations of the constants that a script uses. */
 export function declareConstants(constants: Constants, used: ReadonlySet<string>): string {
   const declarations = Object.entries(constants)
     .filter(([name]) => used.has(name))
@@ -133,8 +139,9 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 }
 
 /**
- * Chooses `readonly`, except for the values that a script can change: set_host_address rewrites the addresses of a host that
- * has moved, use_plan_id_of_current_recovery changes PLAN, and options can change the two texts.
+ * Returns the bash keyword that declares a constant. It is `readonly` unless the script can change the value:
+ * set_host_address rewrites the addresses of a host that has moved, use_plan_id_of_current_recovery changes PLAN, and
+ * command-line options can change two texts.
  */
 function getKeyword(name: string): string {
   return /^(?:ADDRESS(?:ES_OF)?|PLAN|IRREVERSIBLE|REJOIN_ADVICE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(

@@ -1,9 +1,12 @@
-// Declares what each job cannot undo. Its header, its dry run and the confirmation prompt show this.
+// Says which effects of each script cannot be undone. The script's header, dry run and confirmation prompt show this.
 
 import type { Role } from '../../plan/ir.ts';
 import type { PlanView } from './view.ts';
 
-/** For a job that is not listed, the compiler describes the changes that it declares as irreversible. */
+/**
+ * Returns the texts by kind of script. For a script that is not listed, the compiler derives the text from the script's
+ * `# Irreversible:` comments.
+ */
 export function listIrreversibleEffects({
   swarm,
 }: PlanView): Readonly<Partial<Record<Role, string>>> {

@@ -1,4 +1,5 @@
-// Declares the options of every job. A script's table of options and its help are both generated from this.
+// Declares the command-line options of the scripts in `templates/scripts/`. Each script's table of options and its
+// --help are generated from these declarations.
 
 import type { Role } from '../../plan/ir.ts';
 import { type Option, option } from './option.ts';
@@ -84,7 +85,7 @@ export const waitFactor = option(
 const changes = option('--changes', 'only list the changes that this script can make');
 const step = option('--step NAME', 'the step to take');
 
-/** What the operator tells the check. Phase 1 passes these on to it. */
+/** The options of check.sh, which writes the restore plan. Phase 1 accepts them too, and passes them on to check.sh. */
 const restoreOptions = [
   option(
     '--fenced HOST,HOST',
@@ -108,12 +109,12 @@ const restoreOptions = [
   retire,
 ];
 
-/** The options that decide what a restore plan does. The plan records them. */
+/** The options that affect what a restore plan does, and that are therefore recorded in it. */
 export const planFlags = restoreOptions
   .map(({ flag }) => flag)
   .filter((flag) => flag !== '--fenced' && flag !== '--identity');
 
-/** Every job accepts these, after its own. */
+/** The options that every script in `templates/scripts/` accepts, in addition to its own. */
 export const commonOptions: readonly Option[] = [
   address,
   moved,

@@ -33,8 +33,8 @@ const parseLibrary = memoize(parseHeadedFunctions);
 const librarySeparator = '\0';
 
 /**
- * Caches the result for each library and source. With their values masked, the templates have only a few
- * distinct sources.
+ * Caches the dependencies for each library and script source. The cache is effective because inventory values are
+ * replaced with placeholders first, which leaves only a few distinct sources.
  */
 const resolverFor = memoize((librarySource) => {
   const library = librarySource.split(librarySeparator).flatMap(parseLibrary);
@@ -86,8 +86,8 @@ export function resolveDependencies(library: string, template: string, view: obj
 }
 
 /**
- * Renders a script that has no runtime and runs on any host, such as recover.sh. The template places
- * `{{preamble}}`, `{{constants}}` and `{{functions}}`, and may place `{{contents}}` and `{{options}}`.
+ * Renders a script that runs on any host and does not use the shared runtime, such as recover.sh. The template must
+ * contain `{{preamble}}`, `{{constants}}` and `{{functions}}`, and may contain `{{contents}}` and `{{options}}`.
  */
 export function renderStandalone(
   plan: Plan,

@@ -2,7 +2,9 @@
 
 export interface Option {
   readonly flag: string;
-  /** The name of its value, such as FILE, by which set_option validates it. Empty if it takes none. */
+  /**
+   * The name of the option's value, such as FILE, which tells set_option how to validate it. Empty if it takes none.
+   */
   readonly value: string;
   readonly description: string;
 }

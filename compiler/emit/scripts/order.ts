@@ -9,8 +9,8 @@ import { followUsualPath, listExpectedConditions } from '../usual-path.ts';
 const baseSubject = 1;
 
 /**
- * Divides the linked functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters.
- * Every function that leads to a change on the usual path goes into Steps.
+ * Divides a script's functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters. A
+ * function goes into Steps if it leads to a change outside the `# Rarely:` branches.
  */
 export function arrangeChapters(
   source: string,

@@ -1,5 +1,5 @@
-// Lists the global variables that a subject's functions set, and the stored state that they refer to. The subject's
-// heading shows both lists.
+// Lists the global variables that the functions of a library module set, and the stored state that they refer to. The
+// module's heading in each script shows both lists.
 
 import { type BashFunction, getOutline } from '../../bash/functions.ts';
 import { flatten, type Outline } from '../../bash/syntax.ts';
@@ -7,7 +7,7 @@ import { memoize } from '../../text/memoize.ts';
 
 type Command = Extract<Outline, { kind: 'command' }>;
 
-/** The comment lines that follow the introduction of a subject with these functions. */
+/** Returns the comment lines for a module's heading that list the variables and stored state of these functions. */
 export function describeOwnership(functions: readonly BashFunction[]): readonly string[] {
   const owned = functions.map(({ text }) => listOwned(text));
   const list = (label: string, kind: keyof (typeof owned)[number]) =>

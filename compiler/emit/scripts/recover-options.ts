@@ -7,7 +7,7 @@ import { type Option, option } from './option.ts';
 interface OptionGroup {
   readonly title: string;
   readonly own: readonly Option[];
-  /** The jobs whose options follow. */
+  /** The scripts whose options this section of the help lists. */
   readonly roles: readonly Role[];
 }
 
@@ -59,7 +59,7 @@ const groups: readonly OptionGroup[] = [
   { title: 'Databases', own: [], roles: ['remove', 're-add', 'verify', 'promote'] },
 ];
 
-/** recover.sh sets these by itself. */
+/** The options that recover.sh itself passes to the scripts, so that the operator never has to. */
 const internalFlags = [
   '--all',
   '--ask',
@@ -70,7 +70,7 @@ const internalFlags = [
   '--target',
 ];
 
-/** Returns the sections of the help. An option of several jobs is in the section of the first. */
+/** Returns the sections of recover.sh --help. An option of several scripts is listed only under the first of them. */
 export function groupRecoverOptions(optionsOf: Readonly<Record<Role, readonly Option[]>>) {
   const seen = new Set([
     ...internalFlags,

@@ -10,7 +10,7 @@ import { groupRecoverOptions } from './recover-options.ts';
 import type { EmittedFile } from './script.ts';
 import { buildPlanView } from './view.ts';
 
-/** The jobs that can be steps of a recovery. */
+/** The scripts that recover.sh can run as steps of a recovery. */
 const rolesToRun: readonly Role[] = [
   'prepare',
   'restore',

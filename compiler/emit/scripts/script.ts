@@ -33,7 +33,7 @@ export interface EmittedFile {
 
 export type ScriptEmitter = ReturnType<typeof createScriptEmitter>;
 
-/** A script is its template, the functions and constants that it reaches, and the runtime. */
+/** A script consists of its template, the library functions and constants that it uses, and the shared runtime. */
 export function createScriptEmitter(plan: Plan, templates: Templates) {
   const getRuntime = (role: string) => templates.runtimes[role === 'check' ? 'check' : 'apply'];
   const view = buildPlanView(plan);
@@ -46,7 +46,7 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
   const clusterConstants = getClusterConstants(plan);
   const allHosts = getHostTables(plan, plan.cluster.hosts);
 
-  /** Only a template's header may name the host, so each job is linked once. */
+  /** A template's code is the same on every host, so its dependencies are resolved only once. */
   const link = memoize((role) =>
     resolveDependencies(
       library,
@@ -107,7 +107,7 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
     return { path, mode: 0o755, text };
   }
 
-  /** The changes of a job on any host. They have variables in place of the values of hosts. */
+  /** Lists the changes that a kind of script can make on any host, with variables in place of host-specific values. */
   function listChanges(role: Role) {
     const { main } = splitTemplate(
       render(templates.scripts[role], { ...view, host: { id: 'HOST' } }),

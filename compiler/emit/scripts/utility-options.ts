@@ -1,4 +1,4 @@
-// Declares the options of the scripts that are not jobs, apart from recover.sh.
+// Declares the options of the scripts without the shared runtime, such as triage.sh. recover.sh has a file of its own.
 
 import { address, apply, host, waitFactor } from './job-options.ts';
 import { type Option, option } from './option.ts';

@@ -9,8 +9,9 @@ import { backupView } from './backup-view.ts';
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
 
 /**
- * The view has nothing about a script's own host or about the client hosts. Those are constants, so a job's code is the same
- * on every host, and stays the same when a client host is added.
+ * Returns the values for the script templates. They say nothing about a script's own host or about the client hosts,
+ * which are described by bash constants instead. A script's code is therefore the same on every host, and stays the
+ * same when a client host is added.
  */
 export function buildPlanView(plan: Plan) {
   const { cluster, recovery, quorum } = plan;

@@ -72,7 +72,7 @@ export function findDuplicates(
   });
 }
 
-/** The hosts for the quorum; null unless id, mode and state of all hosts are valid. */
+/** Returns the hosts for the quorum calculation, or null if any host has an invalid id, mode or state. */
 export function listVoters(draft: Draft): readonly Voter[] | null {
   const voters = draft.hosts.flatMap(({ id, mode, state }): readonly Voter[] =>
     id === undefined || mode === undefined || state === undefined ? [] : [{ id, mode, state }],
@@ -103,7 +103,7 @@ export function listPossibleRecoveryHosts(draft: Draft): readonly DraftHost[] {
   return open ? draft.hosts.filter(({ mode }) => mode === 'server') : [];
 }
 
-/** Lists the ids instead of suggesting one, because a wrong guess could remove a healthy host. */
+/** Lists all host IDs for an error message. It suggests none, because a wrong guess could remove a healthy host. */
 export function listHostIds({ hosts }: Draft): string {
   const ids = hosts.flatMap(({ id }) => id ?? []);
   const more = ids.length > 12 ? ` and ${ids.length - 12} more` : '';

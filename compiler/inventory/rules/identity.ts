@@ -47,7 +47,7 @@ function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnos
 }
 
 function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
-  // An invalid id or zone may be the one that is meant.
+  // If any ID or zone is invalid, --lost may be naming that one, so do not report it as unknown too.
   if (draft.hosts.some(({ id, zone }) => id === undefined || zone === undefined)) return [];
   if (draft.lost.includes('')) {
     return [

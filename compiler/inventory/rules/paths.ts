@@ -71,7 +71,7 @@ function listFilePaths({
   );
 }
 
-/** Paths on the recovery host alone. */
+/** Lists the configured paths that only the recovery host needs. */
 function listRecoveryHostPaths({ swarm, recovery }: Pick<Draft, 'swarm' | 'recovery'>) {
   return [
     [['swarm', 'stackFile'], swarm.stackFile],

@@ -15,7 +15,7 @@ import {
 
 export const quorumRules: readonly Rule[] = [checkRecoveryHost, checkServerCount, checkQuorumLost];
 
-/** The recovery host exists, is a server host and is not lost. */
+/** Checks that the recovery host exists, is a server and is not lost. */
 function checkRecoveryHost(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const id = draft.recovery.host;
   if (id === undefined || id === null) return [];
@@ -71,7 +71,7 @@ function checkRecoveryHostState(
   ];
 }
 
-/** At least one server is required, and a single one earns a note. */
+/** Requires at least one server, and adds a note if there is only one. */
 function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const voters = listVoters(draft);
   if (voters === null || voters.length === 0) return [];
@@ -119,11 +119,11 @@ function checkClusterSize(servers: number, report: Reporter): readonly Diagnosti
   ];
 }
 
-/** If losses are declared: quorum is lost, and there is a server host to restore on. */
+/** If the inventory declares lost hosts, checks that quorum is lost and that there is a server to restore on. */
 function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const voters = listVoters(draft);
   if (voters === null) return [];
-  // A misspelled --lost may be the deciding vote.
+  // If --lost has a misspelled name, it is unknown whether quorum is lost, so only the misspelling is reported.
   if (listUnknownLost(draft).length > 0) return [];
   const quorum = assessQuorum({ hosts: voters });
   if (quorum.servers.length === 0) return [];

@@ -57,11 +57,14 @@ function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnosti
   return found;
 }
 
-/** A new machine has no etcd data of its own, and its Swarm is created from the stack file. */
+/**
+ * If the recovery host is a new machine, requires a backup and a stack file. Such a machine has no etcd data of its
+ * own, and its Swarm is created from the stack file.
+ */
 function checkTotalLoss(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const host = findRecoveryHost(draft);
   if (host === null || host.state !== 'replaced') return [];
-  // If another is alive, this is the wrong recovery host, which is already reported.
+  // If another server is alive, this is the wrong recovery host, which another rule reports.
   if (draft.hosts.some(({ mode, state }) => mode === 'server' && state === 'alive')) return [];
   const { source, path } = draft.recovery.snapshot ?? {};
   const found: Diagnostic[] = [];
@@ -108,7 +111,10 @@ function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnos
 
 const targetForms = { rsync: 'USER@HOST:DIRECTORY', rclone: 'REMOTE:PATH' } as const;
 
-/** Any other absolute path may be a mounted share, which only the host can tell. */
+/**
+ * Whether a backup target is certainly on the server itself. An absolute path counts only under the directories below,
+ * because any other may be a mounted share.
+ */
 function isLocalTarget({ hosts }: Draft, target: string): boolean {
   const localDirectories = [
     '/tmp',
@@ -147,7 +153,10 @@ function checkBackupUrls({ before }: Draft, report: Reporter): readonly Diagnost
   });
 }
 
-/** An empty list of recipients is no choice: it is the default, and the example inventory has it. */
+/**
+ * Rejects off-host backups without an encryption key, unless allowUnencrypted is set. An empty list of recipients does
+ * not count as consent, because it is the default, and the example inventory has it.
+ */
 function checkBackupEncryption(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const { before } = draft;
   if (before.recipients?.length !== 0 || before.allowUnencrypted === true) return [];
@@ -163,7 +172,7 @@ function checkBackupEncryption(draft: Draft, report: Reporter): readonly Diagnos
     );
 }
 
-/** Editors offer the schema's example as a completion. */
+/** Rejects the example key from the schema, which editors offer as a completion, and which nobody can decrypt with. */
 function checkExampleRecipient({ before }: Draft, report: Reporter): readonly Diagnostic[] {
   const index = before.recipients?.indexOf(exampleRecipient) ?? -1;
   if (index < 0) return [];

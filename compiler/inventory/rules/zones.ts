@@ -36,7 +36,8 @@ function checkZoneRisks(draft: Draft, report: Reporter): readonly Diagnostic[] {
   );
   const { rsync, rclone } = draft.before;
   if (hosts.length < draft.hosts.length || rsync === undefined || rclone === undefined) return [];
-  // Advice on the design would distract during an incident, but a missing zone changes what --lost means.
+  // During an incident, advice on the placement in zones would distract. A missing zone is still reported, because it
+  // changes which hosts --lost selects.
   const isIncident = assessQuorum({ hosts }).verdict === 'lost';
   return listZoneRisks({ hosts, before: { rsync, rclone } }, draft.recovery.acceptZoneLoss)
     .filter(({ code }) => !isIncident || code === 'INV068')

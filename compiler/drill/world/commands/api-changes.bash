@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The API calls that change something. They are strict where the real Control Plane is.
+# Simulates the Control Plane API calls that change something. They reject what the real Control Plane rejects.
 
 join_cluster() {
   local host="${AT}" token mode cluster url_key=server_urls
@@ -45,7 +45,7 @@ update_database() {
   start_job update "${id}"
 }
 
-# The only database that a script creates is one that it restores.
+# Handles the request to create a database. The scripts send it only to restore a database from a backup.
 create_database() {
   local database
   database=$(jq -c --argjson now "${CLOCK}" 'select(.id == "app" and .spec.nodes[0].restore_config)

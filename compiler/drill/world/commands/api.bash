@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Control Plane's API, before and since release 0.7. The bodies are recordings of the real one.
+# Simulates the Control Plane's API, before and since release 0.7. The responses were recorded from the real API.
 
 serve_api() {
   local -a parts
@@ -51,7 +51,7 @@ reply_recorded() {
   reply "$1" "${JSON}"
 }
 
-# Of the API's description, the scripts only look for one field, which came with release 0.9.
+# Serves a minimal OpenAPI document. The scripts look for only one field in it, which release 0.9 added.
 reply_openapi() {
   if [[ "${GENERATION}" == 0.6 ]]; then reply 200 '{"properties":{}}'; fi
   reply 200 '{"properties":{"pg_hba_conf":{},"post_init":{}}}'
@@ -62,7 +62,7 @@ reply_error() {
   reply "$1" "{\"name\":\"$2\",\"message\":\"$3\"}"
 }
 
-# Sets TIMESTAMP. Under systemd the API uses the host's time zone, which is the state utc-offset.
+# Sets TIMESTAMP. On systemd the API uses the host's time zone, which is in the state file utc-offset.
 format_time() {
   local epoch="$1" offset
   take offset utc-offset Z
@@ -72,7 +72,7 @@ format_time() {
   printf -v TIMESTAMP '%(%FT%T)T%s' "${epoch}" "${offset}"
 }
 
-# Succeeds if the host writes its status to the cluster that is being asked.
+# Succeeds if the host sends its status to the cluster that is answering this API request.
 is_reporting() {
   local host="$1" asked="${CLUSTER}" CLUSTER
   cluster_of "${host}"

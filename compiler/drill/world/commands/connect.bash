@@ -20,7 +20,7 @@ respond() {
       printf 'bash: connect: Connection refused\n' >&2
       return 1
       ;;
-    # The first packet is lost, and TCP sends it again after a second.
+    # On a lossy link the first packet is lost, and TCP resends it after a second, so a shorter timeout expires.
     *) if is "host/${AT}/lossy" yes && [[ "${LIMIT}" == 0.* ]]; then return 124; fi ;;
   esac
 }

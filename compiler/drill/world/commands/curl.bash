@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# curl: options, connections and TLS. The servers behind it are api.bash, etcd-http.bash and docker-engine.bash.
+# Simulates curl's options, connections and TLS. The responses come from api.bash, etcd-http.bash and
+# docker-engine.bash.
 
 is_mutation() {
   [[ " $* " =~ \ (--request|-X)\ (POST|DELETE)\  || (" $* " == *' --data-binary @'* && "$*" != */members/hashkv*) ]]
@@ -94,7 +95,7 @@ fail_with() {
   exit "$1"
 }
 
-# The server has accepted the connection and does not answer.
+# Fails as curl does when the server accepts the connection but never answers.
 time_out() {
   CONNECT_TIME=0.000321
   fail_with 28 'Operation timed out with 0 bytes received'

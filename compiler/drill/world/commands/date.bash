@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# date reads the world's clock.
+# Simulates date, which reads the simulated clock.
 
 is_mutation() { false; }
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# docker: the commands that change something.
+# Simulates the docker commands that change something.
 
 change_swarm() {
   local target="${*: -1}"
@@ -95,7 +95,7 @@ replace_line() {
   printf '%s' "${text}${added:+${added}$'\n'}" >"${file}"
 }
 
-# A change of the task template replaces the task; a change of the service's labels does not.
+# Simulates `docker service update`. Changing the task template replaces the task, but changing a label does not.
 update_service() {
   local service="${*: -1}" folder="service/${*: -1}" force=no before after forced
   [[ " $* " == *' --detach '* ]] || unsupported "service update can hang without --detach: $*"
@@ -133,7 +133,7 @@ update_service() {
   if [[ "${force}" == yes || "${before}" != "${after}" ]]; then create_task "${service}"; fi
 }
 
-# Creates the services of the world's stack. They are bound to the nodes of the first Swarm, as in a saved stack file.
+# Simulates `docker stack deploy`. As in a saved stack file, the services are bound to the original Swarm's nodes.
 deploy_stack() {
   local stack="${*: -1}" version text host service
   take version docker-version 20.10.24

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Docker's API on its socket, for the calls that the command line cannot make safely.
+# Simulates the Docker Engine API on its socket. The scripts use it for calls that the docker CLI cannot make safely.
 
 serve_engine() {
   case "${METHOD} ${ROUTE}" in

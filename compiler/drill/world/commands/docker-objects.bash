@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What docker inspect prints. Each describe_* function sets JSON.
+# Simulates the output of docker inspect. Each describe_* function sets the variable JSON.
 
 # take_json_list VARIABLE FILE turns the lines of a state file into the items of a JSON list.
 take_json_list() {

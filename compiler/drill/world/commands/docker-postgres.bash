@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# docker, for the Postgres services and for the temporary service that queries one. A host has at most one
-# Postgres service, postgres-HOST, and database-service/HOST holds the node to which it is bound.
+# Simulates docker for the Postgres services, and for the temporary service that queries one of them. A host has at most
+# one Postgres service, postgres-HOST. The state file database-service/HOST names the Swarm node that it is bound to.
 
 respond_for_postgres() {
   local host node

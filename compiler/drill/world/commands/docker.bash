@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# docker: the commands that read. Objects have the Engine's JSON shape, reduced to the fields that matter here.
+# Simulates the read-only docker commands. Objects have Docker's JSON format, but only the fields that scripts use.
 
 is_mutation() {
   if [[ "$*" == *plan-recovery-query* ]]; then return 1; fi
@@ -106,7 +106,7 @@ print_info() {
     worker) ;;
     *) state="${SWARM}" ;;
   esac
-  # A node of an earlier Swarm remembers that Swarm's managers. One that is still connecting reports none.
+  # A node of an earlier Swarm still lists that Swarm's managers. A node that is still connecting lists none.
   for host in "${HOSTS[@]}"; do
     [[ "${state}" == active || "${control}" == true ]] || break
     take node "host/${host}/node"
@@ -133,7 +133,8 @@ print_info() {
     "${state}" "${control}" "${error}" "${managers:-null}" "${cluster}"
 }
 
-# host/HOST/no-image says what the host lacks: yes (the image), digest or tag. With moved-tag, the tag names another image.
+# Simulates `docker image inspect`. The state file host/HOST/no-image says what the host lacks: the whole image (`yes`),
+# its `digest` or its `tag`. With `moved-tag`, the tag points to another image.
 inspect_image() {
   local name=tag
   if [[ "$1" == *@* ]]; then name=digest; fi

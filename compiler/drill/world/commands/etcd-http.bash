@@ -1,11 +1,11 @@
 # shellcheck shell=bash
-# What an etcd member answers over HTTP, without a login.
+# Simulates the HTTP endpoints of an etcd member that need no authentication.
 
 serve_etcd() {
   check_tls "${CACERT}" "${CERT}" || fail_with "${TLS_STATUS}" "${TLS_ERROR}"
   cluster_of "${AT}"
   if [[ "${LISTENER}" == peer ]]; then
-    # The peer port takes HTTP/2 for gRPC.
+    # The real peer port treats HTTP/2 as gRPC, so only an HTTP/1.1 request gets an answer.
     [[ "${HTTP}" == 1.1 ]] || fail_with 52 'Empty reply from server'
     take_cluster_id "${CLUSTER}"
     printf -v HEADERS 'X-Etcd-Cluster-Id: %x\r\n' "${CLUSTER_ID}"
@@ -41,7 +41,7 @@ take_revision() {
   if [[ "${REVISION}" == none ]]; then time_out; fi
 }
 
-# Prometheus prints large numbers with an exponent.
+# Serves /metrics. Like the real endpoint, it prints large numbers with an exponent.
 reply_metrics() {
   local leader=1 body
   take_revision

@@ -1,13 +1,14 @@
 # shellcheck shell=bash
-# The keys in etcd. The Control Plane's are views of the world's state; the others are files in keys/CLUSTER.
+# Simulates the keys in etcd. The Control Plane's keys are computed from the simulation's state. All other keys are
+# stored as files in keys/CLUSTER.
 
-# Sets KEY_FILE to the state file of a key that scripts own.
+# Sets KEY_FILE to the state file that stores a key which the scripts write.
 find_key_file() {
   KEY_FILE="${STATE_DIR}/keys/${CLUSTER}/${1//\//%}"
   if [[ "$1" == plan-recovery ]]; then KEY_FILE="${STATE_DIR}/recovered/${CLUSTER}"; fi
 }
 
-# Sets KEYS.
+# Sets KEYS to the names of the keys in etcd.
 list_keys() {
   local root file id
   take root key-root
@@ -25,7 +26,8 @@ list_keys() {
   if [[ -e "${STATE_DIR}/recovered/${CLUSTER}" ]]; then KEYS+=(plan-recovery); fi
 }
 
-# Adds to KEYS. Only a node with a replica has a model of Patroni. The others are always connected.
+# Adds Patroni's member keys of the database nodes without a replica to KEYS. Patroni is simulated only for the node
+# that has a replica, so these instances always count as connected to etcd.
 list_single_members() {
   local file scope
   for file in "${STATE_DIR}"/instance/*; do
@@ -34,7 +36,7 @@ list_single_members() {
   done
 }
 
-# The Control Plane compresses large values.
+# Prints the value of a key. Like the real Control Plane, the simulation compresses large values.
 print_value() {
   local key="$1" id="${1##*/}" data host scope
   local -a query=(jq -cj -L "${WORLD_HOME}/model")
@@ -107,7 +109,7 @@ del_key() {
   rm -f -- "${KEY_FILE}" ${FLAG[prefix]:+"${KEY_FILE}"*}
 }
 
-# Comparisons of values, an empty line, and the requests to make if they hold.
+# Simulates `etcdctl txn`. Its input has comparisons, an empty line, and the requests to run if all of them are true.
 txn_key() {
   local comparison verb first second pattern='^value\("(.*)"\) = "(.*)"$'
   while read -r comparison && [[ -n "${comparison}" ]]; do

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# An etcd that a script starts: a process that locks its database until it is killed. WORLD/processes/PID has
-# its data directory and its client URLs.
+# Simulates an etcd that a script starts: a process that locks its database until it is killed. The file
+# WORLD/processes/PID records its data directory and its client URLs.
 
 is_mutation() {
   [[ "$1" != --version && "$*" != '--data-dir /dev/shm/'* ]] # a copy in memory is not part of the world

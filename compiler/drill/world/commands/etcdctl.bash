@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# etcdctl, against a Control Plane or against an etcd that the script has started.
+# Simulates etcdctl, connected either to a Control Plane's etcd or to an etcd that the script has started.
 
 is_mutation() {
   if [[ "$*" == *' txn -w json' ]]; then return 1; fi # it only reads
@@ -12,7 +12,7 @@ fail_with() {
   exit 1
 }
 
-# etcdctl retries until its deadline, and names the cause only in a warning.
+# Fails as the real etcdctl does: it retries until its deadline, and names the cause only in a warning.
 exceed_deadline() {
   printf '{"level":"warn","msg":"retrying of unary invoker failed","error":"%s"}\n' "$1" >&2
   fail_with 'context deadline exceeded'

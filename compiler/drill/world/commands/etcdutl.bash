@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# etcdutl snapshot status and restore.
+# Simulates `etcdutl snapshot status` and `etcdutl snapshot restore`.
 
 is_mutation() {
   [[ "$*" == 'snapshot restore'* && "$*" != *'--data-dir /dev/shm/'* ]]
@@ -47,7 +47,7 @@ snapshot_status() {
   load cluster
   data_of "${WORLD_HOST}"
   read_db "${FILE}" || fail_with 'invalid database'
-  # It waits for the lock of a running member.
+  # The real etcdutl blocks on the database file of a running member, because that member has locked it.
   if [[ "${FILE}" -ef "${DATA}/etcd/member/snap/db" ]] && runs_etcd "${WORLD_HOST}" \
     || ! flock --shared --nonblock 0 <"${FILE}"; then
     load faults

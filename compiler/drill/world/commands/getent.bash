@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# getent resolves the names in names/.
+# Simulates getent, which resolves a host name from the state files in names/.
 
 is_mutation() { false; }
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# ip: the machine's addresses, and one routing rule. A public address is translated on the way, so the machine does not have it.
+# Simulates ip: the machine's addresses, and one routing rule. A public address is behind NAT, so it is not listed.
 
 is_mutation() { [[ "$1" == rule && "$2" != list ]]; }
 

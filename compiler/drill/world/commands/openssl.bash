@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Fakes the certificates of Swarm nodes, and the random part of a recovery id. That part changes only when another
-# cluster has started, so that an interrupted run can be compared with an uninterrupted one.
+# Simulates openssl for the certificates of Swarm nodes, and for the random part of a recovery ID. That part changes
+# only when another cluster has started, so that tests can compare an interrupted run with an uninterrupted one.
 
 is_mutation() { false; }
 

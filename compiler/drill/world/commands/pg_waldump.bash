@@ -1,6 +1,7 @@
 # shellcheck shell=bash
-# pg_waldump, which succeeds if it finds a record, and without a limit fails at the end of the WAL. Every commit takes
-# 100 bytes. With the state replicated-commits, they have all come from another node. docker run runs it too.
+# Simulates pg_waldump, also under `docker run`. It succeeds if it finds a record, but without a limit it fails at the
+# end of the WAL. Every commit takes 100 bytes. If the state file replicated-commits is set, all commits have come from
+# another database node.
 
 is_mutation() { false; }
 

@@ -104,7 +104,7 @@ print_state() {
   printf '"next_xid":%s,"replicas":[%s],"has_spock":true,"is_archiving":true}\n' "${next_xid}" "${replicas}"
 }
 
-# Patroni knows every server that has ever been a member.
+# Answers the query about readiness for a failover. The simulated Patroni lists every server that was ever a member.
 print_readiness() {
   local hosts
   hosts=$(cut -d '|' -f 5 "${STATE_DIR}"/members/* | sed 's|.*//||; s/.*/"&"/' | paste -sd ,)
@@ -147,7 +147,8 @@ print_profile() {
   printf '"syncing":[],"sequences":{},"views":[],"extensions":[]}\n'
 }
 
-# No subscriber is ever ahead of a promotion here.
+# Prints the replication position of each other database node. In the simulation, no subscriber is ever ahead of a
+# promoted instance.
 print_peers() {
   local number peers=''
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do

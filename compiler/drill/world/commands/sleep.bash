@@ -1,12 +1,13 @@
 # shellcheck shell=bash
-# sleep returns at once and moves the world's clock, by at least a second.
+# Simulates sleep: it returns at once, and advances the simulated clock by at least a second.
 
 is_mutation() { false; }
 
 respond() {
   local seconds="${1%%.*}" file idle=0 last_change='' change
   ((seconds > 0)) || seconds=1
-  # After 15 sleeps without a change, a wait is probably going to time out. Oversleeping gets there in fewer polls.
+  # After 15 sleeps without a change, the script's wait will probably time out. Advance the clock further than asked, so
+  # that the timeout is reached in fewer polls.
   if [[ -e "${WORLD}/oversleep" ]]; then
     read -r change <"${WORLD}/count"
     read -r last_change idle <"${WORLD}/oversleep" || true

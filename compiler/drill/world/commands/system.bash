@@ -1,11 +1,12 @@
 # shellcheck shell=bash
-# The machine's name, packages and files. File commands are the real ones, but are journalled.
+# Simulates the commands for the machine's name, packages and files. File commands run the real programs, but each call
+# is recorded in the journal.
 
 is_mutation() {
   local argument
   if [[ "${COMMAND} ${1:-}" == 'ss --kill' ]]; then return 0; fi
   [[ "${COMMAND}" =~ ^(mv|cp|ln|rm|rmdir|mkdir|chmod|chown|chattr|chcon|touch|rsync)$ ]] || return 1
-  # What a script keeps in memory is not part of the world.
+  # A script's scratch files under /dev are in memory, so writing them does not count as a change.
   if [[ "${*: -1}" == /dev/* && "${COMMAND}" != mv && "${COMMAND}" != rm ]]; then return 1; fi
   for argument in "$@"; do
     if [[ "${argument}" != -* && "${argument}" != /dev/* ]]; then return 0; fi
@@ -31,7 +32,7 @@ respond() {
   esac
 }
 
-# A running member holds the lock of its database.
+# Simulates flock. A running etcd member keeps its database file locked.
 fake_flock() {
   if [[ "$1" == --timeout ]]; then exec flock --timeout 0.3 "${@:3}"; fi
   load cluster
@@ -46,7 +47,7 @@ fake_stat() {
   printf '%s 1024\n' "${free}"
 }
 
-# Every remote directory is the world's off-host/.
+# Simulates rsync. Every remote destination is mapped to the simulation's directory off-host/.
 fake_rsync() {
   mkdir -p "${WORLD}/off-host"
   if [[ "$1" == *:* ]]; then cp -- "${WORLD}/off-host/${1##*/}" "$2"; else cp -- "$1" "${WORLD}/off-host/"; fi
@@ -61,7 +62,7 @@ fake_dpkg_query() {
   fi
 }
 
-# A script must not move data that a process uses, nor delete anything that it has not created.
+# Records a safety violation if a script moves data that a process is using, or deletes something it did not create.
 guard_data() {
   local path data file directory
   take data "host/${WORLD_HOST}/data"

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# systemctl, for the Control Plane's unit. Timers are only journalled: test/timer runs them under a real systemd.
+# Simulates systemctl for the Control Plane's unit. Calls about timers are only recorded, because test/timer tests those
+# under a real systemd.
 
 is_mutation() {
   [[ "$1" != show && "$1" != is-* ]]
@@ -37,7 +38,7 @@ respond() {
   esac
 }
 
-# Without quorum the Control Plane uses up its grace period of 30 seconds.
+# Schedules the unit's stop. Without quorum, the Control Plane takes its full grace period of 30 seconds to exit.
 queue_stop() {
   if is "host/${WORLD_HOST}/cp" off; then
     stop_unit "${WORLD_HOST}"
@@ -47,7 +48,7 @@ queue_stop() {
   fi
 }
 
-# Restart=on-failure brings a killed unit back, unless a stop was queued first.
+# Kills the unit. Restart=on-failure then starts it again, unless a stop was queued first.
 kill_unit() {
   local state
   take state "host/${WORLD_HOST}/unit"

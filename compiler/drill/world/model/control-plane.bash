@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# A Control Plane process: what it does with the data directory that it finds, and its asynchronous jobs.
+# Simulates a Control Plane process: what it does with the data directory that it finds, and its asynchronous tasks.
 
-# host/HOST/forced-mode is the PGEDGE_ETCD_MODE with which the orchestrator starts it.
+# Starts a host's Control Plane. The state file host/HOST/forced-mode is the PGEDGE_ETCD_MODE that it starts with.
 start_control_plane() {
   local host="$1" saved_mode endpoint DATA
   data_of "${host}"
@@ -30,7 +30,8 @@ has_empty_credentials() {
   return 1
 }
 
-# A Control Plane that has moved must be configured with its address. A member also needs it in its certificate.
+# Succeeds if the Control Plane can use the host's address. After a change of address, its configuration must have the
+# new one, and so must the certificate of an etcd member.
 can_use_own_address() {
   local host="$1" address service config member
   [[ -e "${STATE_DIR}/host/${host}/entry-address" ]] || return 0
@@ -79,7 +80,7 @@ start_member() {
   elect "${DB[cluster]}"
 }
 
-# The mode is saved before the join, so a failed join leaves the host uninitialised.
+# Turns a client host into a server. The mode is saved before the join, so a failed join leaves it uninitialised.
 switch_to_server() {
   local host="$1" failures CLUSTER
   if ! can_log_in "${host}"; then
@@ -110,7 +111,8 @@ end_control_plane() {
   if [[ "${was_member}" == yes ]]; then elect "${CLUSTER}"; fi
 }
 
-# A deliberate stop must not cost a restored cluster its quorum, unless the inventory restarts all hosts at once.
+# Stops a host's Control Plane. It is a safety violation if a deliberate stop makes a restored cluster lose quorum,
+# unless the inventory asks to restart all hosts at once.
 stop_control_plane() {
   local host="$1" state CLUSTER
   take state "host/${host}/cp"
@@ -123,7 +125,7 @@ stop_control_plane() {
   fi
 }
 
-# Creates what the API calls a task, and sets JOB to its id. Here only Swarm has tasks.
+# Creates a Control Plane task, and sets JOB to its ID. The simulation calls it a job, to tell it from a Swarm task.
 create_job() {
   local type="$1" scope="$2" entity="$3" number
   next_number number job-number
@@ -179,7 +181,8 @@ deploy_database() {
   deploy_instances "${id}"
 }
 
-# A dropped instance leaves its directory on a host that is away, and the real Control Plane would start a new one on it.
+# Simulates the data directory that a dropped instance leaves behind on a host that is down. The real Control Plane
+# would start a new instance on that old data.
 track_old_data() {
   local id="$1" database file instance host data
   take database "database/${id}.json"
@@ -212,7 +215,7 @@ edit_database() {
   put "${file}" "${edited}"
 }
 
-# The host's etcd user and membership go with its entry in the API.
+# Deletes the host's record in the Control Plane, together with its etcd user and its etcd membership.
 remove_host_record() {
   local host="$1" cluster
   take cluster current old

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# The files in a data directory.
+# Writes and reads the files in a simulated host's data directory.
 
-# Writes a fake etcd database: 2048 bytes of text. WRITES names the acknowledged writes that it holds.
+# Writes a fake etcd database: 2048 bytes of text. WRITES names the acknowledged writes that it contains.
 make_db() {
   local file="$1" cluster="$2" revision="$3" writes="${4:-}" token text
   take token token
@@ -19,7 +19,7 @@ make_etcd_directory() {
   print_log_header "${cluster}" >"${directory}/member/wal/0000000000000000-0000000000000000.wal"
 }
 
-# The metadata record of a write-ahead log, from which the start guard reads the cluster id as a protobuf varint.
+# Prints the metadata record of etcd's write-ahead log. The start guard reads the cluster ID from it, as a varint.
 print_log_header() {
   local bytes='\x08\x01\x10\x2a\x1a\x0d\x08\x07\x10' rest
   take_cluster_id "$1"
@@ -36,7 +36,7 @@ give_etcd() {
   make_etcd_directory "${DATA}/etcd" "${@:2}"
 }
 
-# Writes generated.config.json as the world's release of the Control Plane does.
+# Writes generated.config.json in the format of the simulated Control Plane release.
 give_config() {
   local host="$1" mode="$2" password="$3" fields='' server endpoint endpoints=''
   data_of "${host}"

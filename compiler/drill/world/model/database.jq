@@ -20,12 +20,12 @@ def create_database($hosts):
         + if .key == 1 then {source_node: "n1"} else {} end],
       database_users: [{username: "admin", db_owner: true}]}};
 
-# Only etcd has the spec with its passwords.
+# The spec as etcd stores it. Unlike the spec that the API returns, it includes the passwords.
 def stored_spec:
   {database_name: .spec.database_name, memory: 8589934592, nodes: (.spec.nodes | map(del(.source_node))),
     database_users: [{username: "admin", password: "database-secret"}]};
 
-# An instance is unknown unless its host reports, and stopped if it has no container.
+# Sets each instance's state: unknown if its host does not report, and stopped if the instance has no container.
 def with_status($reporting; $stopped; $now):
   .instances[]? |= if .host_id | IN($reporting[]) | not then
       del(.postgres, .spock) | .state |= if . == "available" then "unknown" else . end
@@ -34,7 +34,8 @@ def with_status($reporting; $stopped; $now):
         status_updated_at: $now}
     else .status_updated_at = $now end;
 
-# Judges the body of an update: ok, hang (it needs a host that is down) or the message of a 400.
+# Validates the body of an update request. Returns "ok", "hang" if the update needs a host that is down, or the message
+# of an HTTP 400 error.
 def judge_update($database; $removed; $reporting):
   [.spec.nodes[]?.host_ids[]] as $wanted
   | if $wanted == [] then "nodes must have 1 element or more"
@@ -45,7 +46,7 @@ def judge_update($database; $removed; $reporting):
     elif [$database.instances[]?.host_id] - $removed - $reporting != [] then "hang"
     else "ok" end;
 
-# The Swarm service of an instance, as it was created in the first Swarm.
+# The Swarm service of an instance, as it was created in the original Swarm.
 def service_spec($database):
   {Name: "postgres-\(.host_id)",
     Labels: {"pgedge.component": "postgres", "pgedge.database.id": $database, "pgedge.host.id": .host_id,
@@ -53,7 +54,7 @@ def service_spec($database):
     TaskTemplate: {ContainerSpec: {Image: "pgedge-postgres:18.4", Mounts: []}, Networks: [{Target: "network-1"}],
       Placement: {Constraints: ["node.id==nd1x\(.host_id / "-" | add)"]}}};
 
-# What etcd holds at /resource_state/ID. $data is the data directory of the host that asks.
+# The value of the etcd key /resource_state/ID. $data is the data directory of the host that reads it.
 def resource_state($data):
   def per_instance(key; attributes): [.instances[]? | {(key): {attributes: attributes}}] | add // {};
   .id as $id | {state: {resources: {

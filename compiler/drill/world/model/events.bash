@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The passing of time. WORLD/pending has a file for each scheduled event, with the seconds until it is due.
+# Simulates the passing of time. WORLD/pending has a file for each scheduled event, with the seconds until it is due.
 
 # event SECONDS NAME SUBJECT schedules an event, unless it is scheduled already.
 event() {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Machines: power, reboots and replacement.
+# Simulates machines: their power, reboots and replacement.
 
 hosts() {
   printf '%s\n' "${HOSTS[@]}"
@@ -37,7 +37,7 @@ cut_power() {
   fi
 }
 
-# The host has been off long enough for the API to call it unreachable.
+# Powers a host off, as if long enough ago for the API to report it as unreachable.
 switched_off() {
   local host="$1"
   cut_power "${host}"
@@ -52,7 +52,7 @@ rebooted() {
   switched_on "${host}"
 }
 
-# A freshly installed machine takes over the host's name and addresses. It is still switched off.
+# Replaces a host with a freshly installed machine that has the same name and addresses, and is still switched off.
 replaced() {
   local host="$1"
   switched_off "${host}"
@@ -62,13 +62,13 @@ replaced() {
   if is orchestrator swarm; then leave_swarm "${host}"; fi
 }
 
-# The host's etcd database becomes unreadable.
+# Makes the host's etcd database unreadable.
 damage_data() {
   data_of "$1"
   sed -i 's/^revision=/corrupted/' "${DATA}/etcd/member/snap/db"
 }
 
-# moved HOST ADDRESS gives a machine, while it is off, another address. Its disk still has the former one.
+# moved HOST ADDRESS gives a powered-off machine a new address. The files on its disk still have the old address.
 moved() {
   local host="$1" address="$2" former
   take former "host/${host}/addresses"
@@ -79,7 +79,7 @@ moved() {
   if ! is "host/${host}/node" ''; then put "host/${host}/node-address" "${former}"; fi
 }
 
-# Only a world in which a host has moved has these files, and the units that name them.
+# Writes Patroni's configuration files, and the units that name them. They are needed only once a host has moved.
 write_patroni_configs() {
   local file host scope data member url folder issued kind
   local -a members=()

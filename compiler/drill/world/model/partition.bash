@@ -1,6 +1,7 @@
 # shellcheck shell=bash
-# A network partition that is over before the operator arrives. The world has no network that could be cut, so these
-# functions produce what such a partition leaves behind: diverged instances, and a survivor that has seen none of it.
+# Simulates a network partition that is over before the operator arrives. The simulation has no network to cut, so these
+# functions produce what a partition leaves behind: diverged instances, and a surviving server that knows nothing of the
+# failover.
 
 # The primary is cut off just after it has acknowledged a commit. Its replica takes over, and commits rows of its own.
 fail_over_behind_partition() {
@@ -9,7 +10,8 @@ fail_over_behind_partition() {
   fail_over
 }
 
-# The servers that were cut off still have Patroni's keys from before the failover. Call it once the others are off.
+# Resets Patroni's keys on the servers that were cut off to their values before the failover. Call this function after
+# the other servers have been powered off.
 forget_failover() {
   cp -a -- "${WORLD}/tmp/keys-before-partition/." "${STATE_DIR}/keys/old"
 }

@@ -25,7 +25,7 @@ read_pgdata() {
   POSITION=$((16777216 + 100 * ${#COMMITS[@]})) TIMELINE=$((${#histories[@]} + 1))
 }
 
-# Sets SCOPE, and REPLICATED to its instances.
+# Sets SCOPE to the database node that has a replica, and REPLICATED to that node's instances.
 list_replicated() {
   local file scope
   take SCOPE replicated
@@ -73,7 +73,8 @@ deploy_instances() {
   publish_primary
 }
 
-# A node that is added again starts as a copy of another. The world keeps no rows for those, so it gets every one.
+# Simulates re-adding a database node, which starts as a copy of another node. The simulation keeps no rows for the
+# other nodes, so the copy gets every row that was ever acknowledged.
 copy_node() {
   local id
   for id in "${REPLICATED[@]}"; do
@@ -105,7 +106,7 @@ add_replica() {
   run_patroni
 }
 
-# One round of every Patroni, against the cluster that has a leader or against this temporary etcd.
+# Runs one loop of every Patroni, against the etcd cluster that has a leader or against the given temporary etcd.
 run_patroni() {
   [[ -e "${STATE_DIR}/replicated" ]] || return 0
   local cluster="${1:-}" id leader keys
@@ -120,7 +121,7 @@ run_patroni() {
   list_replicated
   keys="keys/${cluster}/%patroni%${SCOPE}%"
   for id in "${REPLICATED[@]}"; do
-    # A Patroni that is running keeps its watch when it loses its role.
+    # Revoking an instance's etcd role keeps its Patroni from starting. One that already runs keeps its watch.
     if can_run_patroni "${id}" && is "keys/${cluster}/.revoked-instance-${id}" ''; then put "patroni/${id}" "${BOOT}"; fi
     if is_patroni_running "${id}"; then
       read_pgdata
@@ -150,7 +151,8 @@ expire_lease() {
   fi
 }
 
-# Sets the caller's leader. As in Patroni, only positions count, and a small lag behind the last primary is accepted.
+# Runs Patroni's leader election, and sets the caller's variable `leader`. As in Patroni, only WAL positions count, and
+# a small lag behind the last primary is accepted.
 race_for_leader() {
   local keys="$1" id status best
   take status "${keys}status" 0
@@ -163,7 +165,7 @@ race_for_leader() {
   if [[ -n "${leader}" ]]; then put "${keys}leader" "${leader}"; fi
 }
 
-# Promotes the leader if necessary. The others follow it, and are rewound if they have commits of their own.
+# Promotes the leader if necessary. The other instances follow it, and are rewound if they have commits of their own.
 lead() {
   local keys="$1" leader="$2" id source contents file
   find_instance "${leader}"
@@ -252,7 +254,8 @@ start_instances() {
   rm -f -- "${STATE_DIR}"/stopped/*
 }
 
-# A snapshot has no keys of its own, so Patroni's are kept for each revision of the original cluster.
+# Saves Patroni's keys for the original cluster's current revision. A fake snapshot contains no keys, so a restore looks
+# them up by its revision.
 remember_patroni_keys() {
   local revision="$1"
   [[ -e "${STATE_DIR}/replicated" ]] || return 0

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Membership, elections and replication of the etcd clusters.
+# Simulates the membership, elections and replication of the etcd clusters.
 
-# Adds a started voter. Its id has 15 digits, as one real id in 16 does.
+# Adds a voting member that has started. Its ID has only 15 hex digits, like one in 16 real IDs.
 add_member() {
   local cluster="$1" host="$2" number peer client
   next_number number members/.number
@@ -43,7 +43,8 @@ elect() {
   for host in "${RUNNING[@]}"; do put "host/${host}/cp" "${state}"; done
   replicate "${RUNNING[@]}"
   check_single_cluster "${cluster}"
-  # An old cluster that forms beside the restored one does not take its place: joining hosts go to the recovery host.
+  # If the old cluster forms again beside the restored one, the restored cluster remains the current one, because
+  # joining hosts contact the recovery host.
   take current current old
   if ! has_leader "${current}"; then current="${cluster}"; fi
   if [[ "${cluster}" == old ]]; then make_current "${current}"; else make_current "${cluster}"; fi
@@ -62,7 +63,7 @@ check_single_cluster() {
   done
 }
 
-# The API lists the hosts of the cluster that most recently had a leader.
+# Makes the API list this cluster's hosts. It always lists those of the cluster that most recently had a leader.
 make_current() {
   local cluster="$1" previous host mode
   take previous current old

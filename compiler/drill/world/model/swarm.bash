@@ -61,7 +61,8 @@ create_swarm() {
   add_node "${host}" manager
 }
 
-# swarm init --force-new-cluster: the other managers leave the quorum, return as workers, and are promoted again.
+# Simulates `docker swarm init --force-new-cluster`. The other managers leave the quorum, return as workers, and are
+# promoted again.
 force_new_swarm_cluster() {
   local survivor="$1" host node
   for node in "${STATE_DIR}"/node/*; do put "node/${node##*/}/role" worker; done
@@ -75,14 +76,14 @@ force_new_swarm_cluster() {
   put "node/${node}/role" manager
   put "host/${survivor}/swarm" manager
   mark_node "${survivor}" ready
-  # It also restarts the containers of this machine.
+  # Forcing a new Swarm cluster also restarts the containers on this machine.
   put "host/${survivor}/container" ''
   end_control_plane "${survivor}"
   start_container "${survivor}"
   schedule_tasks
 }
 
-# The host's Docker looks for its Swarm again.
+# Makes the host's Docker daemon try to reconnect to its Swarm.
 reconnect_node() {
   local host="$1" node
   take node "host/${host}/node"
@@ -185,7 +186,8 @@ is_scheduled() {
   done <"${STATE_DIR}/service/${service}/constraint"
 }
 
-# Runs after every change: moves each node towards the desired state. swarm-delay is how long a node takes to return.
+# Runs after every change, and moves each Swarm node towards its desired state. The state file swarm-delay says how long
+# a node takes to return.
 schedule_tasks() {
   local host service node delay
   has_swarm_leader || return 0

@@ -15,7 +15,7 @@ boot_systemd() {
   event 1 unit-start "${host}"
 }
 
-# Succeeds if an AssertPathExists= holds on the host.
+# Succeeds if the host meets the condition of an AssertPathExists= line.
 meets_condition() {
   local host="$1" condition="$2" path="${2#!}" exists=no wanted=yes
   if [[ -e "${WORLD}/disk/${host}${path}" || -e "${WORLD}/run/${host}${path#/run}" ]]; then exists=yes; fi
@@ -23,7 +23,7 @@ meets_condition() {
   [[ "${exists}" == "${wanted}" ]]
 }
 
-# A failed assertion leaves the unit inactive. After a failed ExecStartPre=, systemd tries again.
+# Starts the unit. A failed assertion leaves it inactive, but after a failed ExecStartPre= systemd tries again.
 start_unit() {
   local host="$1" key value mode='' guard
   local -a guards=()
@@ -56,8 +56,8 @@ stop_unit() {
   stop_control_plane "${host}"
 }
 
-# systemd retries a refused start every 5 seconds. The world saves that work until the answer can differ:
-# when a peer has gone.
+# Retries the units whose start was refused. The real systemd does so every 5 seconds. To save time, the simulation
+# retries only when the result can differ, which is after a peer has stopped.
 retry_refused_units() {
   local host
   for host in "${HOSTS[@]}"; do

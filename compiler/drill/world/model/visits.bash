@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# When a careful operator powers a lost host on.
+# Decides when a careful operator would power a lost host on again.
 
-# A lost host may come back at any time, but a majority only once something holds it back. Before that, no script
-# can prevent split brain: that is what the operator's fencing is for.
+# Succeeds if it is safe to power this lost host on. A majority of the old servers may run only once something keeps
+# them from forming the old cluster again. Until then, only the operator's fencing prevents split brain.
 may_return() {
   local host="$1" recovery_host member others=1
   is "host/${host}/power" off && is "host/${host}/state" returning || return 1
@@ -17,7 +17,8 @@ may_return() {
   ((2 * others <= ${#VOTERS[@]}))
 }
 
-# After phase 4, a revived Swarm or the start guard keeps returning hosts from starting with their old data.
+# Succeeds if returning servers cannot start with their old data. That is so after phase 4, if it has forced a new Swarm
+# cluster or, on systemd, if the start guard is installed.
 is_old_cluster_held() {
   local cluster
   take cluster current old
@@ -25,7 +26,8 @@ is_old_cluster_held() {
   if is orchestrator swarm; then is swarm-id swarm-1; else is start-guard installed; fi
 }
 
-# The operator goes to a machine. Unless something holds them, returning servers are powered on one at a time.
+# Powers a host on for the operator. If that could let the old cluster form again, first powers off the other servers
+# that have returned with their old data.
 visit() {
   local host="$1" other
   if is "host/${host}/power" on; then return 0; fi
