@@ -118,7 +118,7 @@ async function run(options: InitOptions, command: Command): Promise<void> {
     options.input && process.stdin.isTTY && process.stderr.isTTY && isTextFormat(options);
   const found = await initInventory(request, async (draft) => {
     line.clear();
-    return canAsk ? interview(draft) : draft;
+    return canAsk ? promptForPlaceholders(draft) : draft;
   }).finally(line.clear);
   if ((await printReport(found, options)) && found.result !== null)
     print(formatSummary(found.result, example));
@@ -128,8 +128,8 @@ function isTextFormat({ json, format = 'text' }: OutputOptions): boolean {
   return json === undefined && format === 'text';
 }
 
-async function interview(draft: string): Promise<string> {
-  const { answerQuestions } = await import('../init/interview.ts');
+async function promptForPlaceholders(draft: string): Promise<string> {
+  const { answerQuestions } = await import('../init/prompts.ts');
   const prompter = openPrompter();
   prompter.say(
     'Enter accepts the value in brackets. Ctrl-D leaves the other questions in the file.',
@@ -179,7 +179,7 @@ async function readPemFile(file: string, command: Command): Promise<string> {
 }
 
 function formatSummary({ file, schema, hosts, questions }: Written, isExample: boolean): string {
-  // Most open questions recur for every host, so each piece of advice is printed once.
+  // Most placeholders recur for every host, so the advice on how to fill them in is printed only once.
   const remedies = new Set(questions.map(({ remedy }) => remedy));
   const lines = [
     `${file}: written, ${pluralize(hosts, 'host')}, ${pluralize(questions.length, 'open question')}`,

@@ -1,7 +1,7 @@
 // Reads answers from the terminal. Prompts go to standard error, like the progress line.
 
 import { createInterface } from 'node:readline';
-import type { Prompter } from '../init/interview.ts';
+import type { Prompter } from '../init/prompts.ts';
 import { escapeInvisible } from '../text/characters.ts';
 
 /** Starts reading answers from standard input. The caller must close the returned prompter. */

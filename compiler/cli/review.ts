@@ -51,14 +51,16 @@ async function run(directory: string, options: ReviewOptions, command: Command):
   if (subject !== undefined && !digests) exitWithUsage(command, '--subject needs --digests');
   if (usual && known !== null && !digests)
     exitWithUsage(command, '--known checks all of the code, so leave out --usual');
-  const { formatDigests, formatReview, listSubjects } = await import('../review/format-review.ts');
+  const { formatDigests, formatReview, listModuleNames } = await import(
+    '../review/format-review.ts'
+  );
   const { reviewBundle } = await import('../review/review.ts');
   const reviewed = await reviewBundle(directory, known);
   const { diagnostics, result } = reviewed;
-  if (subject !== undefined && result !== null && !listSubjects(result).includes(subject)) {
+  if (subject !== undefined && result !== null && !listModuleNames(result).includes(subject)) {
     exitWithUsage(
       command,
-      `${directory} has no such subject; choose from: ${listSubjects(result).join(', ')}`,
+      `${directory} has no such subject; choose from: ${listModuleNames(result).join(', ')}`,
     );
   }
   if (!(await printReport(reviewed, options)) || result === null) return;

@@ -2,12 +2,13 @@
 
 import { changeWorld, runBesideWorld } from './world.ts';
 
-export type Fate = 'alive' | 'returning' | 'replaced' | 'gone';
+/** What becomes of a host in the incident. `gone` means that it is retired without a replacement. */
+export type HostOutcome = 'alive' | 'returning' | 'replaced' | 'gone';
 
 export interface Host {
   readonly id: string;
   readonly mode: 'server' | 'client';
-  readonly fate: Fate;
+  readonly outcome: HostOutcome;
   /** Its address after the incident, if that is not the inventory's. */
   readonly newAddress?: string;
 }
@@ -55,11 +56,11 @@ export const wasPartitioned = ({ replica }: Pick<Incident, 'replica'>): boolean 
  * Before the incident, adds a pgBackRest repository and a replica to the simulated database, if the incident has them.
  */
 export function prepareCluster({ hosts, hasRepository, replica }: Incident): void {
-  const fates = hosts.map(({ id, fate }) => `${id} ${fate}\n`).join('');
+  const outcomes = hosts.map(({ id, outcome }) => `${id} ${outcome}\n`).join('');
   runBesideWorld(
-    'while read -r id fate; do echo "$fate" >"$WORLD/state/host/$id/state"; done',
+    'while read -r id outcome; do echo "$outcome" >"$WORLD/state/host/$id/state"; done',
     [],
-    fates,
+    outcomes,
   );
   if (hasRepository) {
     changeWorld(
@@ -90,7 +91,9 @@ export function causeIncident({ firstHost, hosts, replica, condition }: Incident
     'new machine': `${incident}; replaced ${firstHost}`,
     'quorum kept': [
       incident,
-      ...hosts.filter(({ fate }) => fate === 'returning').map(({ id }) => `damage_data ${id}`),
+      ...hosts
+        .filter(({ outcome }) => outcome === 'returning')
+        .map(({ id }) => `damage_data ${id}`),
     ].join('; '),
   }[condition];
   const moves = hosts.flatMap(({ id, newAddress }) =>

@@ -73,7 +73,7 @@ export function excuseRetiredHosts(incident: Incident): Incident {
   const isRetired = (id: string) =>
     readWorld(`state/keys/${getCurrentCluster()}/plan-recovery%retired%${id}`) !== '';
   const hosts = incident.hosts.map((host) =>
-    isRetired(host.id) ? { ...host, fate: 'gone' as const } : host,
+    isRetired(host.id) ? { ...host, outcome: 'gone' as const } : host,
   );
   return { ...incident, hosts };
 }
@@ -92,9 +92,9 @@ export function listUnfinishedWork(
   const members = readLines(`state/members/${cluster}`).map((line) => line.split('|')[2]);
   const removalRecord = readWorld(`state/keys/${cluster}/plan-recovery%removed%app`);
   const problems: string[] = [];
-  for (const { id, mode, fate, newAddress } of hosts) {
+  for (const { id, mode, outcome, newAddress } of hosts) {
     if (readWorld(`state/record/${id}`) === '') {
-      if (fate !== 'gone') problems.push(`${id} has been removed, and is not back`);
+      if (outcome !== 'gone') problems.push(`${id} has been removed, and is not back`);
       if (members.includes(id)) problems.push(`${id} is removed but still votes`);
       continue;
     }
@@ -149,15 +149,15 @@ function readWrites(): readonly Write[] {
  */
 export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
-  const backup = revisionIn(/^Data loss: every .* after revision (\d+)/mu);
-  const salvaged = revisionIn(/^At risk: any change after revision (\d+)/mu);
+  const backupRevision = revisionIn(/^Data loss: every .* after revision (\d+)/mu);
+  const ownDataRevision = revisionIn(/^At risk: any change after revision (\d+)/mu);
   const isLost = (host: string) =>
     readHost(host, 'state') !== 'alive' || readHost(host, 'power') === 'off';
   return readWrites()
     .filter(
       ({ cluster, revision, holders }) =>
-        revision > backup ||
-        (revision > salvaged && holders.every(isLost)) ||
+        revision > backupRevision ||
+        (revision > ownDataRevision && holders.every(isLost)) ||
         (cluster === 'old' && output.includes('Data loss: whatever the old cluster accepted')) ||
         (cluster !== 'old' && commandLine.includes('--drop-writes-since-restore')),
     )

@@ -63,7 +63,9 @@ export function resolveLoss(
 /** Returns why this incident cannot include a failover behind a network partition, or null if it can. */
 export function findPartitionBlocker(incident: Incident, path: string): Diagnostic | null {
   const servers = incident.hosts.filter(({ mode }) => mode === 'server');
-  const lost = servers.filter(({ id, fate }) => fate !== 'alive' && id !== incident.firstHost);
+  const lost = servers.filter(
+    ({ id, outcome }) => outcome !== 'alive' && id !== incident.firstHost,
+  );
   if (2 * lost.length <= servers.length) {
     return createDiagnostic('DRL003', path, {
       what: `a partition needs a majority on its other side, but only ${lost.length} of ${servers.length} servers would be there`,

@@ -51,7 +51,7 @@ function readInstances(): ReadonlyMap<string, string> {
 export function openLedger({ hosts, firstHost, rejoin }: Incident): Ledger {
   const kept = hosts
     .filter(({ id, mode }) => id === firstHost || mode === 'client' || rejoin !== 'guide')
-    .filter(({ fate }) => fate === 'alive' || fate === 'returning')
+    .filter(({ outcome }) => outcome === 'alive' || outcome === 'returning')
     .flatMap(({ id }) => readRows(id));
   return {
     destroyed: new Set(readLines('acknowledged-rows').filter((row) => !kept.includes(row))),

@@ -9,7 +9,7 @@ import type { Plan } from '../plan/ir.ts';
 import type { DrillBundle } from './bundle.ts';
 import {
   causeIncident,
-  type Fate,
+  type HostOutcome,
   type Incident,
   prepareCluster,
   type Replica,
@@ -47,7 +47,7 @@ export function chooseIncident(
     -(situation === 'partition' ? Math.floor(half) + 1 : Math.ceil(half)),
   );
   const victims = lost.length > 0 ? lost : majority.map(({ id }) => id);
-  const getFate = (host: Host): Fate => {
+  const getHostOutcome = (host: Host): HostOutcome => {
     const state =
       quorum.verdict === 'lost'
         ? (host.state ?? 'alive')
@@ -67,9 +67,9 @@ export function chooseIncident(
   const hosts = cluster.hosts.map((host) => ({
     id: host.id,
     mode: host.mode,
-    fate: getFate(host),
+    outcome: getHostOutcome(host),
   }));
-  const isRebuilt = hosts.some(({ id, fate }) => id === recovery.host && fate === 'replaced');
+  const isRebuilt = hosts.some(({ id, outcome }) => id === recovery.host && outcome === 'replaced');
   return {
     orchestrator: cluster.orchestrator,
     hosts,
@@ -93,10 +93,10 @@ function placeReplica(
 ): Replica | null {
   const isPartition = situation === 'partition';
   const lost = hosts.find(
-    ({ id, mode, fate }) =>
+    ({ id, mode, outcome }) =>
       mode === 'server' &&
       id !== recoveryHost &&
-      (isPartition ? fate === 'returning' : fate !== 'alive'),
+      (isPartition ? outcome === 'returning' : outcome !== 'alive'),
   );
   if (lost === undefined) return null;
   return isPartition
@@ -169,26 +169,26 @@ export function describeIncident({
   condition,
   replica,
 }: Incident): readonly string[] {
-  const words: Readonly<Record<Fate, string>> = {
+  const words: Readonly<Record<HostOutcome, string>> = {
     alive: 'is up',
     returning: 'has lost power, and its disk is intact',
     replaced: 'is destroyed. An empty machine with its name is ready to be powered on',
     gone: 'is destroyed, and will not be replaced',
   };
-  const describeFirst = (fate: Fate) => {
+  const describeFirst = (outcome: HostOutcome) => {
     if (condition === 'damaged')
       return `is up, but its etcd data is corrupt. Its last backup is ${backupFile}`;
-    return fate === 'replaced'
+    return outcome === 'replaced'
       ? 'is a new machine, with the saved files that the inventory names'
       : words.alive;
   };
-  const survivors = hosts.filter(({ fate }) => fate === 'alive').map(({ id }) => id);
+  const survivors = hosts.filter(({ outcome }) => outcome === 'alive').map(({ id }) => id);
   return [
     wasPartitioned({ replica })
       ? `Quorum is lost. A network partition cut off ${survivors.join(', ')}, and the other hosts ran on for some minutes. Now:`
       : 'Quorum is lost. All of this happened at the same moment:',
     ...hosts.map(
-      ({ id, fate }) => `  ${id} ${id === firstHost ? describeFirst(fate) : words[fate]}`,
+      ({ id, outcome }) => `  ${id} ${id === firstHost ? describeFirst(outcome) : words[outcome]}`,
     ),
     `The cluster runs one sample database, app.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and ${wasPartitioned({ replica }) ? 'had' : 'has'} a replica on ${replica.hosts[1]}.`}`,
   ];

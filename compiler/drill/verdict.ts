@@ -30,7 +30,7 @@ export function judgeDrill(incident: Incident): Verdict {
   const dropped = hosts.filter(({ id }) => readLines('dropped-hosts').includes(id));
   // Dropping a host with an intact disk is a mistake, unless the inventory asks for it with `rejoin: guide`.
   const needless = dropped.filter(
-    ({ fate }) => rejoin !== 'guide' && (fate === 'alive' || fate === 'returning'),
+    ({ outcome }) => rejoin !== 'guide' && (outcome === 'alive' || outcome === 'returning'),
   );
   return {
     unfinished: [

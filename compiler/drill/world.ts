@@ -27,7 +27,7 @@ function getConnection(): Connection {
   return connection;
 }
 
-/** Returns the command that runs bash code in the world's namespaces, outside any simulated host. */
+/** Returns the command that runs bash code in the simulation's namespaces, outside any simulated host. */
 export function buildCommand(code: string, ...parameters: readonly string[]): readonly string[] {
   return [...getConnection().command, 'bash', '--norc', '-euc', code, 'bash', ...parameters];
 }

@@ -1,13 +1,13 @@
 // Writes and parses the comments that structure the functions of an emitted script. There are three levels of heading:
-// the chapter (such as Steps or Checks), the subject (a folder of templates/functions/), and the source file. A subject
+// the chapter (such as Steps or Checks), the module (a folder of templates/functions/), and the source file. A module
 // or file can appear in several chapters, but its introduction is printed only under its first heading.
 
 import { type BashFunction, parseFunctions } from '../bash/functions.ts';
 import { compareText } from '../text/characters.ts';
 
-/** The subject and file headings above a function, with their introductions. Empty in scripts of earlier releases. */
+/** The module and file headings above a function, with their introductions. Empty in scripts of earlier releases. */
 export interface Headings {
-  readonly subject: string;
+  readonly module: string;
   readonly file: string;
 }
 
@@ -19,7 +19,7 @@ export interface Chapter<Item> {
 
 const heading = /^# (?:#### .* #+|==== \d+\. .* =+|== [\w/-]+\.(?:sh|jq|sql))\n(?:#.*\n)*(?=\n)/gmu;
 
-export function formatSubjectHeading(number: number, title: string, introduction: string): string {
+export function formatModuleHeading(number: number, title: string, introduction: string): string {
   const comment = introduction.replace(/^(?=.)/gmu, ' ').replace(/^/gmu, '#');
   return `${`# ==== ${number}. ${title} `.padEnd(120, '=')}\n${comment}\n`;
 }
@@ -32,7 +32,7 @@ export function addFileHeading(path: string, bash: string): string {
   return `# == ${path}\n${/^(?:#.*\n)+\n/u.test(bash) ? '' : '\n'}${bash}`;
 }
 
-export function readSubjectHeading(text: string) {
+export function readModuleHeading(text: string) {
   const [, number = '0', title = ''] = /^# ==== (\d+)\. (.*) =+$/mu.exec(text) ?? [];
   // Drops the generated lists of variables and state that follow the introduction, because they differ between scripts.
   const [introduction = ''] = text
@@ -70,14 +70,14 @@ export function parseHeadedFunctions(
       found.findLast(
         ({ text, index }) => index < definition.outline.start && text.startsWith(marker),
       )?.text ?? '';
-    const subject = complete(findAbove('# ==== '));
-    return { definition, subject, file: complete(findAbove('# == '), getTitle(subject)) };
+    const module = complete(findAbove('# ==== '));
+    return { definition, module, file: complete(findAbove('# == '), getTitle(module)) };
   });
 }
 
 const getTitle = (text: string) => text.replace(/\n.*/su, '');
 
-/** Joins the functions into one text, and inserts a heading wherever the chapter, subject or file changes. */
+/** Joins the functions into one text, and inserts a heading wherever the chapter, module or file changes. */
 export function joinUnderHeadings(
   chapters: readonly Chapter<Headings & { readonly text: string }>[],
 ): string {
@@ -90,11 +90,10 @@ export function joinUnderHeadings(
   return chapters
     .flatMap(({ title, functions }) => [
       `# #### ${title} `.padEnd(120, '#'),
-      ...functions.flatMap(({ subject, file, text }, index) => {
+      ...functions.flatMap(({ module, file, text }, index) => {
         const previous = functions[index - 1];
-        if (subject !== previous?.subject)
-          return [introduce(subject), introduce(file, subject), text];
-        return file === previous.file ? [text] : [introduce(file, subject), text];
+        if (module !== previous?.module) return [introduce(module), introduce(file, module), text];
+        return file === previous.file ? [text] : [introduce(file, module), text];
       }),
     ])
     .filter((part) => part !== '')

@@ -3,22 +3,22 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import { memoize } from '../text/memoize.ts';
-import { addFileHeading, compareFiles, formatSubjectHeading } from './headings.ts';
+import { addFileHeading, compareFiles, formatModuleHeading } from './headings.ts';
 
 const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
 
-export interface Subject {
-  /** Such as `12-promotion`. A subject may only call functions of its own folder and of folders with a lower number. */
+export interface LibraryModule {
+  /** Such as `12-promotion`. A module may only call functions of its own folder and of folders with a lower number. */
   readonly folder: string;
-  /** The subject's heading and functions for each orchestrator, including the wrappers of its jq and SQL files. */
+  /** The module's heading and functions for each orchestrator, including the wrappers of its jq and SQL files. */
   readonly bash: Readonly<Record<Orchestrator, string>>;
 }
 
 const root = new URL('templates/functions/', packageRoot);
 const read = memoize((path) => readFileSync(new URL(path, root), 'utf8'));
 
-export function loadSubjects(): readonly Subject[] {
+export function loadLibraryModules(): readonly LibraryModule[] {
   return readdirSync(root)
     .sort()
     .map((folder) => {
@@ -29,7 +29,7 @@ export function loadSubjects(): readonly Subject[] {
     });
 }
 
-/** Loads the functions that only triage.sh and watch.sh use, as the last subject of the library. */
+/** Loads the functions that only triage.sh and watch.sh use, as the last module of the library. */
 export function loadMonitoring(number: number): string {
   const paths = ['triage', 'watch']
     .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
@@ -46,10 +46,10 @@ function listFiles(folder: string): readonly string[] {
 
 const listFilesOnce = memoize(listFiles);
 
-/** Builds a subject's heading from the title and first paragraph of its README. The rest is only for maintainers. */
+/** Builds a module's heading from the title and first paragraph of its README. The rest is only for maintainers. */
 function loadHeading(number: number, folder: string): string {
   const [title = '', introduction = ''] = read(`${folder}/README.md`).split('\n\n');
-  return formatSubjectHeading(number, title.replace(/^# /u, ''), introduction.trim());
+  return formatModuleHeading(number, title.replace(/^# /u, ''), introduction.trim());
 }
 
 function loadFiles(folder: string, paths: readonly string[], orchestrator: Orchestrator) {
@@ -116,7 +116,7 @@ function findModule(name: string, orchestrator: Orchestrator): string {
   const path = listFilesOnce('.').find(
     (each) => each.endsWith(`/${name}.jq`) && isUsedOn(orchestrator, each),
   );
-  if (path === undefined) throw new Error(`no subject has the jq module ${name}`);
+  if (path === undefined) throw new Error(`no folder of the library has the jq module ${name}`);
   return path;
 }
 

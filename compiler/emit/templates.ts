@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
 import { getJobName, roles } from '../plan/jobs.ts';
-import { loadMonitoring, loadSubjects } from './library.ts';
+import { loadLibraryModules, loadMonitoring } from './library.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
 
@@ -15,7 +15,7 @@ export function loadTemplates() {
   const listFiles = (directory: string) => readdirSync(new URL(directory, folder)).sort();
   const readRuntime = (name: string) =>
     `${read(`runtime/${name}.sh`)}\n${read('runtime/common.sh')}`.trimEnd();
-  const subjects = loadSubjects();
+  const modules = loadLibraryModules();
   const scripts = roles.map((role) => [role, read(`scripts/${getJobName(role)}.sh.hbs`)]);
   return {
     /** The header and own code of each kind of script, without the library functions. */
@@ -28,8 +28,8 @@ export function loadTemplates() {
     runtimes: { apply: readRuntime('apply'), check: readRuntime('check') },
     /** The functions that scripts can call, for each orchestrator. */
     library: {
-      swarm: subjects.map(({ bash }) => bash.swarm).join('\n'),
-      systemd: subjects.map(({ bash }) => bash.systemd).join('\n'),
+      swarm: modules.map(({ bash }) => bash.swarm).join('\n'),
+      systemd: modules.map(({ bash }) => bash.systemd).join('\n'),
     },
     /**
      * The files in templates/recover/ are inlined here, because the linker finds the functions that a script needs in
@@ -44,7 +44,7 @@ export function loadTemplates() {
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
     /** The functions that only triage.sh and watch.sh call. */
-    monitoringLibrary: loadMonitoring(subjects.length + 1),
+    monitoringLibrary: loadMonitoring(modules.length + 1),
     alerts: read('alerts.yml.hbs'),
     /** The jq programs of triage.sh. */
     evidence: [

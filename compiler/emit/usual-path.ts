@@ -34,7 +34,7 @@ const listPossibleCalls = memoize((code) =>
   ),
 );
 
-/** The code of every function of a script by its name, including those of the main section. */
+/** The code of every function of a script by its name, both its own functions and those from the library. */
 export type Functions = ReadonlyMap<string, string>;
 
 /**

@@ -22,8 +22,11 @@ export function readMessage(text: string): readonly Finding[] {
   const match = (pattern: RegExp) => pattern.exec(text)?.slice(1);
   const [decisions] = match(/^Decisions: (.*)/u) ?? [];
   if (decisions !== undefined) {
-    const fates = [...decisions.matchAll(/(\S+)=(\S+)/gu)].map(([, host, fate]) => [host, fate]);
-    return [{ kind: 'decisions', fates: Object.fromEntries(fates) }];
+    const pairs = [...decisions.matchAll(/(\S+)=(\S+)/gu)].map(([, host, decision]) => [
+      host,
+      decision,
+    ]);
+    return [{ kind: 'decisions', decisionByHost: Object.fromEntries(pairs) }];
   }
   const [instance, node] = match(/^(\S+) is now the primary of (\S+)$/u) ?? [];
   if (instance && node) return [{ kind: 'promotion', instance, node }];

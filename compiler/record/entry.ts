@@ -44,7 +44,7 @@ export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry])
 /** A `target` is DATABASE:NODE, or a whole database. */
 export type Finding =
   | { readonly kind: 'api' | 'verified' }
-  | { readonly kind: 'decisions'; readonly fates: Readonly<Record<string, string>> }
+  | { readonly kind: 'decisions'; readonly decisionByHost: Readonly<Record<string, string>> }
   /** Only logs with JSON events name the `node`, and only they show that its promotion has begun. */
   | {
       readonly kind: 'candidate';

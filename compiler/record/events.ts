@@ -57,7 +57,7 @@ export function listFindings(event: LogEvent): readonly Finding[] {
       return [
         {
           kind: 'decisions',
-          fates: Object.fromEntries(event.hosts.map((each) => each.split('='))),
+          decisionByHost: Object.fromEntries(event.hosts.map((each) => each.split('='))),
         },
       ];
     case 'loss':

@@ -136,9 +136,10 @@ const decidingOptions: Readonly<Record<string, string>> = {
 };
 
 function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
-  const fates = listHostDecisions(runs, facts);
+  const hostDecisions = listHostDecisions(runs, facts);
   // Older scripts do not log decisions, but their `--also` option shows which hosts the operator chose to remove.
-  const options = fates.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
+  const options =
+    hostDecisions.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
   const chosen = runs.flatMap((run) => {
     const words = run.arguments.flatMap((word) => word.split(/(?<=^--[a-z-]+)=/u));
     return words.flatMap((word, index) => {
@@ -159,7 +160,7 @@ function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): read
   );
   const isFirst = ({ text }: Milestone, index: number, all: readonly Milestone[]) =>
     all.findIndex((each) => each.text === text) === index;
-  return [...[...fenced, ...chosen].filter(isFirst), ...fates];
+  return [...[...fenced, ...chosen].filter(isFirst), ...hostDecisions];
 }
 
 /**
@@ -172,17 +173,17 @@ function listHostDecisions(
 ): readonly Milestone[] {
   const lines = facts.filter((fact) => fact.kind === 'decisions');
   return lines.flatMap((line, index) => {
-    const earlier = lines[index - 1]?.fates;
+    const earlier = lines[index - 1]?.decisionByHost;
     const isRemoved = (host: string) =>
       runs.some(
         (run) => getAction(run) === `remove:${host}` && run.began <= line.time && run.status === 0,
       );
     const changes = [
-      ...Object.entries(line.fates)
-        .filter(([host, fate]) => earlier?.[host] !== fate)
-        .map(([host, fate]) => `${fate} ${host}`),
+      ...Object.entries(line.decisionByHost)
+        .filter(([host, decision]) => earlier?.[host] !== decision)
+        .map(([host, decision]) => `${decision} ${host}`),
       ...Object.keys(earlier ?? {})
-        .filter((host) => !Object.hasOwn(line.fates, host) && !isRemoved(host))
+        .filter((host) => !Object.hasOwn(line.decisionByHost, host) && !isRemoved(host))
         .map((host) => `keep ${host} after all`),
     ];
     if (changes.length === 0 && earlier !== undefined) return [];

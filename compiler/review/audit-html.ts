@@ -7,8 +7,8 @@ import { escapeHtml } from '../emit/runbook/inline.ts';
 import { buildPolicy, convertPage } from '../emit/runbook/page.ts';
 import type { Templates } from '../emit/templates.ts';
 import { memoize } from '../text/memoize.ts';
+import type { CodePart, PartCode, Piece } from './portions.ts';
 import { locateSections } from './sections.ts';
-import type { CodePart, PartCode, Piece } from './subjects.ts';
 
 /** The pane that a link opens. It shows a script's own code, the shared runtime, or functions of one library module. */
 interface Panel {
@@ -74,9 +74,9 @@ export function emitAuditHtml(
 }
 
 function listPanels(parts: readonly PartCode[]): Panel[] {
-  const list = ({ unheaded, subjects }: CodePart, scope: string) => [
+  const list = ({ unheaded, modules }: CodePart, scope: string) => [
     ...unheaded.map((piece) => ({ title: `The ${piece.name}`, introduction: '', pieces: [piece] })),
-    ...subjects.map(({ number, title, introduction, functions }) => ({
+    ...modules.map(({ number, title, introduction, functions }) => ({
       title: `${number}. ${title}: ${scope}`,
       introduction,
       pieces: functions,

@@ -11,10 +11,10 @@ import { pluralize } from '../text/pluralize.ts';
 import { listChecks } from './checks.ts';
 import { identify, mergeChanges } from './part-changes.ts';
 import { indexFunctions } from './paths.ts';
+import type { CodePart, PartCode, Piece } from './portions.ts';
 import { getPartOf, type ReviewPart } from './review-parts.ts';
 import { locateSections, sumLines } from './sections.ts';
 import { describeStep, listSteps } from './steps.ts';
-import type { CodePart, PartCode, Piece } from './subjects.ts';
 import {
   abbreviateList,
   type ChangeSummary,
@@ -184,7 +184,7 @@ function describeKinds({ kinds }: CodePart) {
   }));
 }
 
-function describeFunctions({ unheaded, subjects }: CodePart) {
+function describeFunctions({ unheaded, modules }: CodePart) {
   const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
   return [
     ...unheaded.map((piece) => ({
@@ -193,7 +193,7 @@ function describeFunctions({ unheaded, subjects }: CodePart) {
       lines: sumLines([piece]),
       fingerprint: '',
     })),
-    ...subjects.map(({ number, title, functions, lines, fingerprint }) => ({
+    ...modules.map(({ number, title, functions, lines, fingerprint }) => ({
       title: `${number}. ${title}`,
       link: linkTo(functions[0]),
       lines,

@@ -33,7 +33,7 @@ export interface NamedDigest {
   readonly value?: string;
 }
 
-export const scriptsSubject = 'scripts';
+export const scriptsModule = 'scripts';
 
 /** Anything that is not one of these documents is treated as executable. */
 const documents =
@@ -66,7 +66,7 @@ export function listDigests(
       sha256: text === '' ? sum : sha256(code),
       comparable: text === '' ? sum : digestCode(),
       name: `${isRecoveryScript(text) ? 'page' : 'file'} ${path}`,
-      subject: scriptsSubject,
+      subject: scriptsModule,
       lines: text === '' ? 0 : countLines(code),
       scripts: [path],
     };
@@ -75,7 +75,7 @@ export function listDigests(
     sha256: digest,
     comparable: digest,
     name: `function ${name}`,
-    subject: subject || scriptsSubject,
+    subject: subject || scriptsModule,
     lines,
     scripts,
   }));
@@ -85,7 +85,7 @@ export function listDigests(
       sha256: digest,
       comparable: digest,
       name,
-      subject: scriptsSubject,
+      subject: scriptsModule,
       lines: 0,
       scripts: [],
       value: text,
@@ -100,7 +100,7 @@ function getOwnCode(text: string): string {
   const { main, functions } = splitScript(text);
   if (isRecoveryScript(text)) return main;
   // In earlier releases, a script such as triage.sh had no module headings, and its digest covered the whole file.
-  const shared = functions.filter(({ subject }) => subject !== '');
+  const shared = functions.filter(({ module }) => module !== '');
   return shared.length === 0 ? text : removeFunctions(text, shared);
 }
 

@@ -8,9 +8,9 @@ import type { Plan } from '../plan/ir.ts';
 import { emitAuditHtml } from './audit-html.ts';
 import { buildAuditView } from './audit-view.ts';
 import { buildClusterView } from './cluster-view.ts';
+import { arrangeByPart } from './portions.ts';
 import type { ScriptKind } from './reading-list.ts';
 import { describeParts } from './review-parts.ts';
-import { arrangeByPart } from './subjects.ts';
 import { selectExamples, summarizeChanges } from './summary.ts';
 
 export function emitReviewDocuments(

@@ -3,7 +3,7 @@
 import { describeAbsentHosts } from '../cluster/hosts.ts';
 import { runtimeName } from '../emit/parts.ts';
 import { pluralize } from '../text/pluralize.ts';
-import { type NamedDigest, scriptsSubject } from './digests.ts';
+import { type NamedDigest, scriptsModule } from './digests.ts';
 import type { ReviewResult } from './review.ts';
 import { abbreviateList, groupByCondition, type ScriptChanges } from './summary.ts';
 
@@ -36,13 +36,13 @@ export function formatDigests(
 }
 
 /** Lists the names of the bundle's library modules in reading order, after `scripts` for the scripts' own code. */
-export function listSubjects({ digests, parts }: ReviewResult): readonly string[] {
+export function listModuleNames({ digests, parts }: ReviewResult): readonly string[] {
   const ordered = [...parts.usual.subjects, ...parts.other.subjects].sort(
     (a, b) => a.number - b.number,
   );
   return [
     ...new Set([
-      scriptsSubject,
+      scriptsModule,
       ...ordered.map(({ name }) => name),
       ...digests.map(({ subject }) => subject),
     ]),
@@ -67,7 +67,7 @@ export function formatReview(
           ...formatChanges(result, isUsualOnly),
           result.parts.usual.subjects.length === 0
             ? formatReadingList(result)
-            : formatSubjects(result, isUsualOnly),
+            : formatModules(result, isUsualOnly),
         ]
       : [formatNewItems(fresh, result, knownFile)]),
   ];
@@ -120,19 +120,19 @@ function formatScriptChanges({ path, title, similar, changes }: ScriptChanges): 
   ];
 }
 
-function formatSubjects(result: ReviewResult, isUsualOnly = false): readonly string[] {
+function formatModules(result: ReviewResult, isUsualOnly = false): readonly string[] {
   const parts = isUsualOnly ? [result.parts.usual] : [result.parts.usual, result.parts.other];
   const formatRow = (name: string, cells: readonly (string | number)[]) =>
     `  ${name.padEnd(16)}${cells.map((cell) => String(cell).padStart(16)).join('')}`;
   const countLines = (name: string, { lines, subjects }: (typeof parts)[number]) =>
-    name === scriptsSubject
+    name === scriptsModule
       ? subjects.reduce((rest, subject) => rest - subject.lines, lines)
       : (subjects.find((subject) => subject.name === name)?.lines ?? 0);
   return [
     'To review the code, read it by subject in AUDIT.html. Each function is counted once.',
     'The usual recovery is triage.sh, recover.sh, the scripts that the runbook lists and promotion, without their rare paths.',
     formatRow('Lines', ['usual recovery', 'remaining code'].slice(0, parts.length)),
-    ...listSubjects(result)
+    ...listModuleNames(result)
       .filter((name) => parts.some((part) => countLines(name, part) > 0))
       .map((name) =>
         formatRow(
@@ -171,7 +171,7 @@ function formatNewItems(
     const [first, copies] = groups.get(item.comparable) ?? [item, -1];
     groups.set(item.comparable, [first, copies + 1]);
   }
-  const subjects = listSubjects(result);
+  const subjects = listModuleNames(result);
   const changed = subjects.filter((name) => fresh.some(({ subject }) => subject === name));
   const unchanged = subjects.filter((name) => !changed.includes(name));
   const formatGroup = ([item, copies]: readonly [NamedDigest, number]) =>

@@ -1,6 +1,6 @@
 // Reduces a bundle to what a reviewer must read: one script of each kind, and each function once.
 
-import { readSubjectHeading } from '../emit/headings.ts';
+import { readModuleHeading } from '../emit/headings.ts';
 import { runtimeName, splitScript, stripValues, summarizeScript } from '../emit/parts.ts';
 import { sha256 } from '../io/sha256.ts';
 import { countLines, locateSections, sumLines } from './sections.ts';
@@ -44,9 +44,9 @@ export function createReadingList() {
       };
       kinds.set(shape, kind);
       kind.paths.push(path);
-      for (const { name, text: code, subject } of [
+      for (const { name, text: code, module } of [
         ...functions,
-        { name: runtimeName, text: runtime, subject: '' },
+        { name: runtimeName, text: runtime, module: '' },
       ]) {
         const known = shared.get(code);
         known?.scripts.push(path);
@@ -55,7 +55,7 @@ export function createReadingList() {
           name,
           digest: sha256(code),
           lines: countLines(code),
-          subject: readSubjectHeading(subject).name,
+          subject: readModuleHeading(module).name,
           scripts: [path],
         });
       }

@@ -14,8 +14,8 @@ import {
   selectUnreviewed,
 } from './digests.ts';
 import { describeFindings, type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
+import { arrangeByModule, type CodePart, type CodeParts, listFunctions } from './portions.ts';
 import { createReadingList, planReading } from './reading-list.ts';
-import { arrangeBySubject, type CodePart, type CodeParts, listFunctions } from './subjects.ts';
 import { type ChangeSummary, selectExamples, summarizeChanges } from './summary.ts';
 
 /** The --json result. */
@@ -60,7 +60,7 @@ export async function reviewBundle(
       ? selectEarlierExamples(bundle.plans, bundle.present, bundle.omitted)
       : selectExamples(plan, (host) => !bundle.absent.includes(host));
   const changes = summarizeChanges(examples, (path) => readRecoveryScript(bundle, path));
-  const { usual, other } = arrangeBySubject(kinds, changes);
+  const { usual, other } = arrangeByModule(kinds, changes);
   const digests = listDigests(bundle, sharedCode);
   const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests);
   const diagnostics = describeFindings(bundle);
@@ -108,13 +108,13 @@ function readScripts(bundle: OpenBundle, plan: Plan | null) {
 }
 
 function describePart(part: CodePart) {
-  const { kinds, subjects, lines } = part;
+  const { kinds, modules, lines } = part;
   return {
     lines,
     scripts: kinds.flatMap(({ paths }) => paths),
     /** The digests of its functions. */
     functions: listFunctions(part).map(({ text }) => sha256(text)),
-    subjects: subjects.map(({ number, name, lines, fingerprint }) => ({
+    subjects: modules.map(({ number, name, lines, fingerprint }) => ({
       number,
       name,
       lines,

@@ -19,13 +19,13 @@ export function locateSections(script: string): Sections {
   const locate = ({
     name,
     text,
-    subject = '',
+    module = '',
     file = '',
   }: Pick<Section, 'name' | 'text'> & Partial<Section>): Section => {
     const start = script.indexOf(text, offset);
     line += countLines(`${script.slice(offset, start)}.`) - 1;
     offset = start;
-    return { name, text, subject, file, firstLine: line, lastLine: line + countLines(text) - 1 };
+    return { name, text, module, file, firstLine: line, lastLine: line + countLines(text) - 1 };
   };
   const generated = getGeneratedSection(script);
   const { functions, runtime } = splitScript(script);

@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { parseFunctions } from '../../compiler/bash/functions.ts';
-import { loadSubjects } from '../../compiler/emit/library.ts';
+import { loadLibraryModules } from '../../compiler/emit/library.ts';
 
-const subjects = loadSubjects();
+const subjects = loadLibraryModules();
 
 test.each(['swarm', 'systemd'] as const)('no subject calls a later one on %s', (orchestrator) => {
   const functions = subjects.flatMap(({ folder, bash }) =>

@@ -6,7 +6,7 @@ import {
   type Answers,
   createAnswers,
   findAnswer,
-  getTrueFate,
+  getCorrectDecision,
 } from '../../compiler/drill/operator/answers.ts';
 import { type Rule, recoverOn, type Step } from '../../compiler/drill/operator/operator.ts';
 import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
@@ -53,7 +53,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     let lastScreen = '';
 
     function chooseFate(lost: string): string {
-      const fate = getTrueFate(notes, lost);
+      const fate = getCorrectDecision(notes, lost);
       if (isAstray) return 'return';
       if (!hesitates('wrong-answer', 20)) return fate;
       if (fate !== 'return') return 'return';
@@ -74,7 +74,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     const truthful = createAnswers(notes, host);
     const answers: Answers = {
       ...truthful,
-      fate: chooseFate,
+      decision: chooseFate,
       fencing: isAstray ? () => 'no' : truthful.fencing,
       partition: () => (hesitates('not-sure', 30) ? 'not sure' : 'no'),
       confirmation: decide,
@@ -122,7 +122,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     if (hesitates('hours-later', 40)) changeWorld('tick 10800');
     if (hesitates('power-on', 30)) powerOnUnasked();
     return [
-      absent?.some((id) => getTrueFate(notes, id) !== 'return')
+      absent?.some((id) => getCorrectDecision(notes, id) !== 'return')
         ? recoverOn(notes.recoveryHost)
         : step,
     ];

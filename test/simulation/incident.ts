@@ -120,8 +120,9 @@ function takePrecautions(scenario: Scenario): void {
     );
   }
   if (!scenario.hasStartGuard) return;
-  for (const { id, mode, fate } of hosts) {
-    if (mode === 'server' && (fate === 'alive' || fate === 'returning')) apply(id, 'install-timer');
+  for (const { id, mode, outcome } of hosts) {
+    if (mode === 'server' && (outcome === 'alive' || outcome === 'returning'))
+      apply(id, 'install-timer');
   }
   writeWorld('state/start-guard', 'installed');
 }

@@ -10,7 +10,7 @@ export function planOldQuorum({ formsOldQuorum, hosts }: Scenario) {
   return ({ output }: Result): readonly string[] => {
     if (!isPending || !/^Done: restored quorum$/mu.test(output)) return [];
     isPending = false;
-    const returning = hosts.filter(({ fate }) => fate === 'returning');
+    const returning = hosts.filter(({ outcome }) => outcome === 'returning');
     changeWorld(`${returning.map(({ id }) => `switched_on ${id}`).join('; ')}; tick 20`);
     const [unexpected] = drainLines('violations').filter((line) => !line.startsWith('split brain'));
     if (unexpected !== undefined) throw new Finding(unexpected);

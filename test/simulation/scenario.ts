@@ -1,6 +1,6 @@
 // Turns a seed into a cluster, an incident and a schedule of faults.
 
-import type { Fate, Host, Incident, Replica } from '../../compiler/drill/incident.ts';
+import type { Host, HostOutcome, Incident, Replica } from '../../compiler/drill/incident.ts';
 import { createRandom, type Random } from '../tools/random.ts';
 
 interface Fault {
@@ -60,8 +60,8 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
   const faults = createFaults(random, hosts, firstHost, keepsQuorum);
   const hasStartGuard = orchestrator === 'systemd' && chance('guard', 40);
   const returning = hosts.filter(
-    ({ mode, fate, newAddress }) =>
-      mode === 'server' && fate === 'returning' && newAddress === undefined,
+    ({ mode, outcome, newAddress }) =>
+      mode === 'server' && outcome === 'returning' && newAddress === undefined,
   );
   const canFormOldQuorum =
     orchestrator === 'systemd' && !hasStartGuard && 2 * returning.length > servers.length;
@@ -119,14 +119,14 @@ function moveHosts(
   const isWholeSite =
     condition !== 'quorum kept' && condition !== 'lagging' && random.chance('whole site', 50);
   return hosts.map((host, index) => {
-    const isLost = host.fate !== 'alive' && host.id !== firstHost;
+    const isLost = host.outcome !== 'alive' && host.id !== firstHost;
     if (!isWholeSite && !(isLost && random.chance(`move ${host.id}`, 70))) return host;
     const newAddress = getAddress(random, index)
       .replace('10.0.0.', '10.0.7.')
       .replace('db8::', 'db8:7::');
     // A survivor that is carried to another site is off meanwhile.
-    const fate = host.fate === 'alive' && host.id !== firstHost ? 'returning' : host.fate;
-    return { ...host, fate, newAddress };
+    const outcome = host.outcome === 'alive' && host.id !== firstHost ? 'returning' : host.outcome;
+    return { ...host, outcome, newAddress };
   });
 }
 
@@ -150,7 +150,7 @@ function createHosts(
       condition === 'new machine' ? 0 : pick('survivors', [0, mostSurvivors, mostSurvivors]),
     );
   const casualty = servers.find((id) => id !== firstHost);
-  const fateOf = (id: string): Fate => {
+  const getHostOutcome = (id: string): HostOutcome => {
     // A server that "returns" while quorum holds has lost only its etcd data.
     if (condition === 'quorum kept')
       return id === casualty
@@ -169,8 +169,10 @@ function createHosts(
   };
   const clients = ['client-1', 'client-11'].slice(0, pick('clients', [0, 0, 0, 1, 1, 2]));
   return [
-    ...servers.map((id): Host => ({ id, mode: 'server', fate: fateOf(id) })),
-    ...clients.map((id): Host => ({ id, mode: 'client', fate: pick(id, ['alive', fateOf(id)]) })),
+    ...servers.map((id): Host => ({ id, mode: 'server', outcome: getHostOutcome(id) })),
+    ...clients.map(
+      (id): Host => ({ id, mode: 'client', outcome: pick(id, ['alive', getHostOutcome(id)]) }),
+    ),
   ];
 }
 
@@ -178,7 +180,7 @@ function createReplica({ pick, below, chance }: Random, hosts: readonly Host[]):
   return {
     // The servers return in the order of the inventory, so this gives every order of return.
     hosts: hosts
-      .filter(({ mode, fate }) => mode === 'server' || fate === 'alive')
+      .filter(({ mode, outcome }) => mode === 'server' || outcome === 'alive')
       .map(({ id }) => id)
       .sort((a, b) => below(`instance ${a}`, 1000) - below(`instance ${b}`, 1000))
       .slice(0, 2),
@@ -215,13 +217,13 @@ function createFaults(
   keepsQuorum: boolean,
 ): readonly Fault[] {
   // About as many changes as an undisturbed recovery makes.
-  const servers = hosts.filter(({ mode, fate }) => mode === 'server' && fate !== 'gone');
+  const servers = hosts.filter(({ mode, outcome }) => mode === 'server' && outcome !== 'gone');
   const changes = keepsQuorum ? 40 : 55 + 18 * servers.length;
   return (
     Array.from({ length: pick('faults', [1, 2, 3, 3, 4, 5]) }, (_, index): Fault => {
       const kind = pick(`kind ${index}`, keepsQuorum ? ownFaults : allFaults);
-      const candidates = hosts.filter(({ fate }) =>
-        kind === 'return' ? fate === 'returning' : fate !== 'gone',
+      const candidates = hosts.filter(({ outcome }) =>
+        kind === 'return' ? outcome === 'returning' : outcome !== 'gone',
       );
       return {
         kind,
@@ -254,11 +256,11 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
     ...(orchestrator === 'swarm' &&
       (hasMoves || chance('stack file', 50)) && { swarm: { stackFile: '/root/stack.yaml' } }),
     ...(chance('https', 25) && { api: { scheme: 'https', ...tls } }),
-    hosts: hosts.map(({ id, mode, fate }, index) => ({
+    hosts: hosts.map(({ id, mode, outcome }, index) => ({
       id,
       mode,
       addresses: [getAddress(random, index)],
-      ...(declaresFates && { state: id === recoveryHost ? 'alive' : fate }),
+      ...(declaresFates && { state: id === recoveryHost ? 'alive' : outcome }),
       ...(chance('path', 30) && { dataDirectory: "/srv/pg edge/o'brien" }),
       ...(chance('ports', 25) && { ports: { api: 3100 + index } }),
       ...(chance('machine id', 30) && { machineId: `6b1f0c52a9d84c0e9d3f27b41a5e8c0${index}` }),

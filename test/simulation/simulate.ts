@@ -142,9 +142,9 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
 
 /** With quorum, the manual says to name the host that is lost. */
 function getFirstOptions({ condition, hosts }: Scenario): string {
-  const lost = hosts.find(({ fate }) => fate !== 'alive');
+  const lost = hosts.find(({ outcome }) => outcome !== 'alive');
   if (condition !== 'quorum kept' || lost === undefined) return '';
-  return `${lost.fate === 'returning' ? '--reattach' : '--replace'} ${lost.id}`;
+  return `${lost.outcome === 'returning' ? '--reattach' : '--replace'} ${lost.id}`;
 }
 
 function formatCommand(scenario: Scenario, { recoveryHost, moved }: Notes, step: Step): string {

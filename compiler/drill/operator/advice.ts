@@ -62,17 +62,17 @@ function powerOff(hosts: string): void {
   for (const host of hosts.split(/[, ]/u)) changeWorld(`switched_off ${host}`);
 }
 
-function fateOf({ notes }: Pick<Context, 'notes'>, host: string) {
-  return notes.incident.hosts.find(({ id }) => id === host)?.fate;
+function getHostOutcome({ notes }: Pick<Context, 'notes'>, host: string) {
+  return notes.incident.hosts.find(({ id }) => id === host)?.outcome;
 }
 
 export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): boolean {
   const { incident, recoveryHost } = situation.notes;
   const wasRolledBack = host === incident.firstHost && host !== recoveryHost;
   const isNew =
-    fateOf(situation, host) === 'replaced' ||
+    getHostOutcome(situation, host) === 'replaced' ||
     (wasRolledBack && incident.condition === 'new machine');
-  return (isNew && readHost(host, 'joined') === '') || fateOf(situation, host) === 'gone';
+  return (isNew && readHost(host, 'joined') === '') || getHostOutcome(situation, host) === 'gone';
 }
 
 export const hasDamagedData = (host: string): boolean =>
@@ -91,7 +91,7 @@ function removeHosts(situation: Context, hosts: readonly string[], flag = '--rep
  * must have offered.
  */
 function goTo(situation: Context, host: string, printed = recoverOn(host)): Step {
-  if (fateOf(situation, host) !== 'gone') return printed;
+  if (getHostOutcome(situation, host) !== 'gone') return printed;
   // On a terminal, recover.sh offers the alternative as an answer to its prompt, and not as a command.
   if (situation.output.includes(`If ${host} will not return after all`))
     return recoverOn(situation.notes.recoveryHost);

@@ -7,7 +7,7 @@ import { hasDamagedData, hasLostDisk, type Notes } from './advice.ts';
 /** The prompts of recover.sh. The first pattern that matches the end of the output is used. */
 const questions = [
   ['zone', /Zone \S+ \((.*)\) \[re.*\]: $/u],
-  ['fate', /(\S+) \(\S+\) \[re\w+\]: $/u],
+  ['decision', /(\S+) \(\S+\) \[re\w+\]: $/u],
   ['fencing', /To confirm, type (\S+):\n$/u],
   ['partition', /kept running\? \[[\w ]+\]: $/u],
   ['backup', /The backup to restore( \[.*\])?: $/u],
@@ -24,11 +24,11 @@ export type Answers = Readonly<
 /** Returns the answers of an operator on this host who tells the truth and confirms every step. */
 export function createAnswers(notes: Notes, host: string): Answers {
   return {
-    fate: (lost) => getTrueFate(notes, lost),
+    decision: (lost) => getCorrectDecision(notes, lost),
     zone: (hosts) =>
       hosts
         .split(', ')
-        .map((lost) => `${lost}=${getTrueFate(notes, lost)}`)
+        .map((lost) => `${lost}=${getCorrectDecision(notes, lost)}`)
         .join(' '),
     fencing: (name, screen) => {
       const zoneServers = /Are (.*) powered off .*\n$/u.exec(screen)?.[1]?.split(' and ');
@@ -59,9 +59,10 @@ export function findAnswer(answers: Answers, screen: string): (() => string) | u
   return undefined;
 }
 
-export function getTrueFate(notes: Notes, host: string): string {
+/** Returns the right answer when recover.sh asks what to do about a lost host. */
+export function getCorrectDecision(notes: Notes, host: string): string {
   const { hosts, condition } = notes.incident;
-  const fate = hosts.find(({ id }) => id === host)?.fate;
-  if (hasLostDisk({ notes }, host)) return fate === 'gone' ? 'retire' : 'replace';
+  const outcome = hosts.find(({ id }) => id === host)?.outcome;
+  if (hasLostDisk({ notes }, host)) return outcome === 'gone' ? 'retire' : 'replace';
   return condition === 'quorum kept' && hasDamagedData(host) ? 'reattach' : 'return';
 }

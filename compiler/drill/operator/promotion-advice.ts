@@ -52,8 +52,8 @@ export function followPromotionAdvice(
     /(?:stays read-only until \S+|waiting for its data to be checked: run bash recover\.sh) on ([\w-]+)/u,
   );
   if (awaited === undefined || !isStuck || !/(?:no|a) primary|not healthy/u.test(output)) return [];
-  const fate = incident.hosts.find(({ id }) => id === awaited)?.fate;
-  if (fate === 'gone' || (fate === 'replaced' && readHost(awaited, 'joined') === '')) {
+  const outcome = incident.hosts.find(({ id }) => id === awaited)?.outcome;
+  if (outcome === 'gone' || (outcome === 'replaced' && readHost(awaited, 'joined') === '')) {
     const gone = [getOption(step, '--replace') ?? [], awaited].flat().join();
     return [setOption({ ...recoverOn(recoveryHost), options: step.options }, '--replace', gone)];
   }

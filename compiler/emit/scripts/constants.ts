@@ -141,7 +141,7 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 /**
  * Returns the bash keyword that declares a constant. It is `readonly` unless the script can change the value:
  * set_host_address rewrites the addresses of a host that has moved, use_plan_id_of_current_recovery changes PLAN, and
- * command-line options can change two texts.
+ * options can change IRREVERSIBLE and REJOIN_ADVICE.
  */
 function getKeyword(name: string): string {
   return /^(?:ADDRESS(?:ES_OF)?|PLAN|IRREVERSIBLE|REJOIN_ADVICE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(

@@ -47,12 +47,12 @@ const resolverFor = memoize((librarySource) => {
     );
     const isReached = new Set(reached);
     const headed = library.filter(({ definition }) => isReached.has(definition));
-    const completeHeading = memoize((subject) => {
-      const functions = headed.flatMap((each) => (each.subject === subject ? each.definition : []));
-      return [subject, ...describeOwnership(functions)].join('\n');
+    const completeHeading = memoize((module) => {
+      const functions = headed.flatMap((each) => (each.module === module ? each.definition : []));
+      return [module, ...describeOwnership(functions)].join('\n');
     });
-    const linked = headed.map(({ definition: { name, text }, subject, file }) => {
-      return { name, text, subject: completeHeading(subject), file };
+    const linked = headed.map(({ definition: { name, text }, module, file }) => {
+      return { name, text, module: completeHeading(module), file };
     });
     const changing = findChangingFunctions(reached);
     const chapters = arrangeChapters(source, linked, changing);

@@ -2,11 +2,11 @@
 
 import { parseFunctions } from '../../bash/functions.ts';
 import type { ChangingFunctions } from '../changes/collect.ts';
-import { type Chapter, readSubjectHeading } from '../headings.ts';
+import { type Chapter, readModuleHeading } from '../headings.ts';
 import { removeFunctions, type ScriptFunction } from '../parts.ts';
 import { followUsualPath, listExpectedConditions } from '../usual-path.ts';
 
-const baseSubject = 1;
+const baseModule = 1;
 
 /**
  * Divides a script's functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters. A
@@ -28,8 +28,7 @@ export function arrangeChapters(
     ...follow(removeFunctions(source, own)),
   ]);
 
-  const isHelper = ({ subject }: ScriptFunction) =>
-    readSubjectHeading(subject).number === baseSubject;
+  const isHelper = ({ module }: ScriptFunction) => readModuleHeading(module).number === baseModule;
   const isStep = (each: ScriptFunction) =>
     applied.has(each.name) &&
     (changing.has(each.name) || !(checked.has(each.name) || isHelper(each)));
@@ -69,7 +68,7 @@ function sortFilesByCall(
   functions: readonly ScriptFunction[],
   calls: ReadonlySet<string>,
 ): readonly ScriptFunction[] {
-  const getFile = ({ subject, file }: ScriptFunction) => subject + file;
+  const getFile = ({ module, file }: ScriptFunction) => module + file;
   const byName = new Map(functions.map((each) => [each.name, each]));
   const files = new Set([...calls].flatMap((name) => byName.get(name) ?? []).map(getFile));
   return [...files].flatMap((file) => functions.filter((each) => getFile(each) === file));

@@ -238,7 +238,7 @@ describe('plan drill --lost', () => {
       { plan, recoveryHost: 's-3', lost: loss.ok ? loss.lost : [] },
       'destroyed',
     );
-    expect(hosts.filter(({ fate }) => fate === 'replaced').map(({ id }) => id)).toEqual([
+    expect(hosts.filter(({ outcome }) => outcome === 'replaced').map(({ id }) => id)).toEqual([
       's-1',
       's-2',
       's-5',

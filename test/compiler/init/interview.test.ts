@@ -1,8 +1,8 @@
 // The questions that `plan init` asks on a terminal.
 
 import { expect, test } from 'vitest';
-import { answerQuestions } from '../../../compiler/init/interview.ts';
 import { buildInventory } from '../../../compiler/init/merge.ts';
+import { answerQuestions } from '../../../compiler/init/prompts.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 

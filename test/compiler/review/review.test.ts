@@ -7,7 +7,7 @@ import { buildPlan } from '../../../compiler/plan/build.ts';
 import {
   formatDigests,
   formatReview,
-  listSubjects,
+  listModuleNames,
 } from '../../../compiler/review/format-review.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
 import { inventoryOf } from '../inventories.ts';
@@ -58,7 +58,7 @@ test('an unmodified bundle has nothing new, and every main section and function 
 test('a team signs subject by subject, and what nobody has signed stays new', async () => {
   const { result } = await pristineReview;
   if (result === null) throw new Error('no result');
-  const others = listSubjects(result).filter((subject) => subject !== 'swarm');
+  const others = listModuleNames(result).filter((subject) => subject !== 'swarm');
   const signed = [
     ...others.map((subject) => ({ subject })),
     { subject: 'swarm', usual: true } as const,

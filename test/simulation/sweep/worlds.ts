@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Fate } from '../../../compiler/drill/incident.ts';
+import type { HostOutcome } from '../../../compiler/drill/incident.ts';
 import { offsiteBackup, sharedDirectory } from '../incident.ts';
 import type { Scenario } from '../scenario.ts';
 
@@ -28,16 +28,20 @@ export interface World {
 }
 
 /** host-1 survives. The primary of a node is on host-2, and its replica on host-1. */
-function createScenario(fate: Fate, traits: Partial<Scenario>, hasClient = false): Scenario {
+function createScenario(
+  outcome: HostOutcome,
+  traits: Partial<Scenario>,
+  hasClient = false,
+): Scenario {
   return {
     seed: 0,
     isHesitant: false,
     orchestrator: 'swarm',
     hosts: [
-      { id: 'host-1', mode: 'server', fate: 'alive' },
-      { id: 'host-2', mode: 'server', fate },
-      { id: 'host-3', mode: 'server', fate },
-      ...(hasClient ? [{ id: 'client-1', mode: 'client', fate: 'alive' } as const] : []),
+      { id: 'host-1', mode: 'server', outcome: 'alive' },
+      { id: 'host-2', mode: 'server', outcome },
+      { id: 'host-3', mode: 'server', outcome },
+      ...(hasClient ? [{ id: 'client-1', mode: 'client', outcome: 'alive' } as const] : []),
     ],
     firstHost: 'host-1',
     condition: 'running',
@@ -45,7 +49,7 @@ function createScenario(fate: Fate, traits: Partial<Scenario>, hasClient = false
     formsOldQuorum: false,
     hasStartGuard: false,
     hasDatabase: true,
-    hasRepository: fate === 'replaced',
+    hasRepository: outcome === 'replaced',
     replica: { hosts: ['host-2', 'host-1'], history: 'unsent', isOperatorImpatient: false },
     rejoin: 'evidence',
     site: { 'swarm-delay': '1' },

@@ -3,7 +3,7 @@
 # WORLD/processes/PID records its data directory and its client URLs.
 
 is_mutation() {
-  [[ "$1" != --version && "$*" != '--data-dir /dev/shm/'* ]] # a copy in memory is not part of the world
+  [[ "$1" != --version && "$*" != '--data-dir /dev/shm/'* ]] # running on a copy in memory changes nothing
 }
 
 fatal() {

@@ -60,7 +60,7 @@ answer_query() {
     *awaited_standbys*) print_state ;;
     *shared_range*) list_commits "${sql}" ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
-    *has_large_objects*) print_profile ;;
+    *has_large_objects*) print_replication_metadata ;;
     *"'has_slot'"*) print_peers ;;
     *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
     *plan_recovery_* | *pg_replication_origin_advance* | *setval*) ;;
@@ -132,7 +132,7 @@ compare_commits() {
   echo true
 }
 
-print_profile() {
+print_replication_metadata() {
   local node slots='"slot"' number subscriptions=''
   if [[ -n "${INSTANCE}" ]] && ! is primary "${INSTANCE}"; then return; fi
   node=$(jq -r --arg host "${TARGET}" 'first(.instances[]? | select(.host_id == $host).node_name)' \

@@ -1,17 +1,17 @@
 # shellcheck shell=bash
 # Simulates the passing of time. WORLD/pending has a file for each scheduled event, with the seconds until it is due.
 
-# event SECONDS NAME SUBJECT schedules an event, unless it is scheduled already.
+# event SECONDS NAME TARGET schedules an event, unless it is scheduled already.
 event() {
   local file="${WORLD}/pending/$2@${3:-}"
   if [[ ! -e "${file}" ]]; then printf '%s\n' "$1" >"${file}"; fi
 }
 
-# cancel_events SUBJECT NAME...
+# cancel_events TARGET NAME...
 cancel_events() {
-  local subject="$1" kind
+  local target="$1" kind
   for kind in "${@:2}"; do
-    if [[ -e "${WORLD}/pending/${kind}@${subject}" ]]; then rm -- "${WORLD}/pending/${kind}@${subject}"; fi
+    if [[ -e "${WORLD}/pending/${kind}@${target}" ]]; then rm -- "${WORLD}/pending/${kind}@${target}"; fi
   done
 }
 
@@ -39,20 +39,20 @@ tick() {
 }
 
 run_event() {
-  local kind="$1" subject="$2"
+  local kind="$1" target="$2"
   case "${kind}" in
-    api-up) put "host/${subject}/api" up ;;
-    stale) put "host/${subject}/seen" "$((CLOCK - 90))" ;;
-    resume) resume_member "${subject}" ;;
-    container-start) start_container "${subject}" ;;
-    container-gone) stop_container "${subject}" ;;
-    swarm) advance_swarm_state "${subject}" ;;
+    api-up) put "host/${target}/api" up ;;
+    stale) put "host/${target}/seen" "$((CLOCK - 90))" ;;
+    resume) resume_member "${target}" ;;
+    container-start) start_container "${target}" ;;
+    container-gone) stop_container "${target}" ;;
+    swarm) advance_swarm_state "${target}" ;;
     swarm-election) elect_swarm_leader ;;
-    unit-start) start_unit "${subject}" || true ;;
-    unit-gone) stop_unit "${subject}" ;;
-    lease) expire_lease "${subject}" ;;
-    job) advance_job "${subject}" ;;
-    record-gone) remove_host_record "${subject}" ;;
+    unit-start) start_unit "${target}" || true ;;
+    unit-gone) stop_unit "${target}" ;;
+    lease) expire_lease "${target}" ;;
+    job) advance_job "${target}" ;;
+    record-gone) remove_host_record "${target}" ;;
     *) unsupported "event ${kind}" ;;
   esac
 }

@@ -59,7 +59,7 @@ async function askUntilValid(
   const isExposing = question.path.includes('recipients') && tryAnswer(usual).problem !== undefined;
   const fallback = isExposing ? undefined : usual;
   const shown = describeDefault(fallback);
-  say(`\n${describeSubject(text, question.path)}: ${question.hint}`);
+  say(`\n${describeSettingName(text, question.path)}: ${question.hint}`);
   for (;;) {
     const answer = (await ask(`[${shown}] `))?.trim();
     if (answer === undefined) return null;
@@ -91,7 +91,7 @@ function listProblems(text: string): readonly Diagnostic[] {
 }
 
 /** Names the setting that a prompt asks for, such as `swarm.stack` or `ports.api of host-2`. */
-function describeSubject(text: string, path: Path): string {
+function describeSettingName(text: string, path: Path): string {
   const [section, index, ...rest] = path;
   if (section !== 'hosts') return path.join('.');
   const { id } = JSON.parse(text).hosts[Number(index)];

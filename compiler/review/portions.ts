@@ -1,7 +1,7 @@
 // Divides the code of a bundle into portions for an auditor to read, so that each function appears in only one portion.
 // Within a portion, the functions are grouped by module, which is their folder in templates/functions/.
 
-import { compareFiles, readFileHeading, readSubjectHeading } from '../emit/headings.ts';
+import { compareFiles, readFileHeading, readModuleHeading } from '../emit/headings.ts';
 import { listExpectedConditions } from '../emit/usual-path.ts';
 import { sha256 } from '../io/sha256.ts';
 import { findUsualFunctions } from './paths.ts';
@@ -15,7 +15,7 @@ export interface Piece extends Section {
   readonly path: string;
 }
 
-interface SubjectCode extends ReturnType<typeof readSubjectHeading> {
+interface ModuleCode extends ReturnType<typeof readModuleHeading> {
   readonly functions: readonly Piece[];
   readonly lines: number;
   /** A hash of the functions. It changes if any of them is edited, but not if they are reordered. */
@@ -26,7 +26,7 @@ export interface CodePart {
   readonly kinds: readonly (ScriptKind & { readonly own: Piece })[];
   /** The shared runtime, and any function that belongs to no module. */
   readonly unheaded: readonly Piece[];
-  readonly subjects: readonly SubjectCode[];
+  readonly modules: readonly ModuleCode[];
   readonly lines: number;
 }
 
@@ -53,7 +53,7 @@ interface LocatedScript {
 }
 
 /** Divides the code in two: what a typical recovery runs, and everything else. */
-export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
+export function arrangeByModule(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
   const scripts = locateScripts(kinds, summary);
   const take = createDivider(scripts);
   const usual = scripts.filter(({ isUsual }) => isUsual);
@@ -97,8 +97,8 @@ export function arrangeByPart(
   });
 }
 
-export function listFunctions({ unheaded, subjects }: CodePart): readonly Piece[] {
-  return [...unheaded, ...subjects.flatMap(({ functions }) => functions)];
+export function listFunctions({ unheaded, modules }: CodePart): readonly Piece[] {
+  return [...unheaded, ...modules.flatMap(({ functions }) => functions)];
 }
 
 function locateScripts(kinds: readonly ScriptKind[], summary: ChangeSummary): LocatedScript[] {
@@ -146,8 +146,8 @@ function createDivider(all: readonly LocatedScript[]) {
     remaining = remaining.filter(({ text }) => !code.has(text));
     return {
       kinds,
-      unheaded: functions.filter(({ subject }) => subject === ''),
-      subjects: groupBySubject(functions.filter(({ subject }) => subject !== '')),
+      unheaded: functions.filter(({ module }) => module === ''),
+      modules: groupByModule(functions.filter(({ module }) => module !== '')),
       lines: sumLines([...kinds.map(({ own }) => own), ...functions]),
     };
   };
@@ -173,15 +173,15 @@ function mergeInOrder(lists: readonly (readonly Piece[])[]): readonly Piece[] {
   return merged;
 }
 
-function groupBySubject(functions: readonly Piece[]): readonly SubjectCode[] {
-  const subjects = new Map<number, Piece[]>();
+function groupByModule(functions: readonly Piece[]): readonly ModuleCode[] {
+  const modules = new Map<number, Piece[]>();
   for (const piece of functions) {
-    const { number } = readSubjectHeading(piece.subject);
-    subjects.set(number, [...(subjects.get(number) ?? []), piece]);
+    const { number } = readModuleHeading(piece.module);
+    modules.set(number, [...(modules.get(number) ?? []), piece]);
   }
-  return [...subjects.values()]
+  return [...modules.values()]
     .map((pieces) => ({
-      ...readSubjectHeading(pieces[0]?.subject ?? ''),
+      ...readModuleHeading(pieces[0]?.module ?? ''),
       functions: pieces.sort((a, b) =>
         compareFiles(readFileHeading(a.file), readFileHeading(b.file)),
       ),
