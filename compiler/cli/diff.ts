@@ -13,7 +13,7 @@ export function diffCommand(): Command {
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan diff recovery recovery-2':
-        'show what has changed in the inventory and with what consequences, and then in the scripts',
+        'show what has changed in the inventory and with what effects, and then in the scripts',
     },
     exits: { 0: 'same', 1: 'different', 2: 'could not run' },
   });

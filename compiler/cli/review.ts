@@ -19,11 +19,11 @@ export function reviewCommand(): Command {
     .option('--known <file>', 'list only code whose digest is not in this file', parseSingleValue)
     .option(
       '--digests',
-      'print the digest of every main section, function, other executable file, setting and host, for --known',
+      'print the digest of every script, shared function, other executable file, setting and host, for --known',
     )
     .option(
       '--subject <name>',
-      'with --digests: only this subject, such as base or scripts',
+      'with --digests: only this module of the library, such as base, or scripts for the rest',
       parseSingleValue,
     )
     .option('--usual', 'only the changes and the code of the usual recovery');
@@ -32,7 +32,7 @@ export function reviewCommand(): Command {
       'plan review recovery': 'show every change that its scripts can make',
       'plan review recovery --usual': 'show only what the usual recovery changes',
       'plan review recovery --digests >reviewed.txt': 'record what you have reviewed',
-      'plan review recovery --digests --subject base >>reviewed.txt': 'record one subject',
+      'plan review recovery --digests --subject base >>reviewed.txt': 'record one module',
       'plan review recovery-2 --known reviewed.txt': 'list only what has changed since',
     },
     exits: {
@@ -60,7 +60,7 @@ async function run(directory: string, options: ReviewOptions, command: Command):
   if (subject !== undefined && result !== null && !listModuleNames(result).includes(subject)) {
     exitWithUsage(
       command,
-      `${directory} has no such subject; choose from: ${listModuleNames(result).join(', ')}`,
+      `${directory} has no such module; choose from: ${listModuleNames(result).join(', ')}`,
     );
   }
   if (!(await printReport(reviewed, options)) || result === null) return;

@@ -75,7 +75,7 @@ export const codes = {
   ),
   INV012: error(
     'number out of range, or not a whole number',
-    'A port is a whole number from 1 to 65535. A deadline is 1 to 86400 whole seconds. The token window is 0 to 600 whole seconds. The revision bump is a whole number of at least 1, or "none".',
+    'A port is a whole number from 1 to 65535. A deadline is 1 to 86400 whole seconds. recovery.tokenWindow is 0 to 600 whole seconds. The revision bump is a whole number of at least 1, or "none".',
   ),
   INV013: error(
     'list of the wrong length',
@@ -159,7 +159,7 @@ export const codes = {
     'the declared losses leave quorum intact',
     'The quorum of N server hosts is floor(N/2)+1. If that many are alive, etcd usually elects a leader and the Control Plane API works. Client hosts do not count. Then a recovery would discard the memberships of a working cluster and the writes after the snapshot.',
     'Start the lost hosts instead. A host that has its disk rejoins automatically, with its data. Remove a host only if it never returns with its disk: take it out of its databases, remove it (DELETE /v1/hosts/<id>?force=true), and join the new machine in its place. If enough server hosts are alive but the API does not answer, check the Control Plane services and the network between the hosts first.',
-    'A host that has just joined is a non-voting learner until it catches up. Two voters and a learner lose quorum when one voter fails, even though two of three hosts are running. The inventory does not show who votes, so this is only a warning, and a pre-incident bundle is compiled with a directory for each possible recovery host. Run triage.sh to check the real state. No script changes anything until it has verified that quorum is lost.',
+    'A host that has just joined is a non-voting learner until it catches up. Two voters and a learner lose quorum when one voter fails, even though two of three hosts are running. The inventory does not show who votes, so this is only a warning, and a pre-incident bundle is compiled, in which any server can be the recovery host. Run triage.sh to check the real state. No script changes anything until it has verified that quorum is lost.',
     'Half of an even number is not a quorum: with 4 server hosts the quorum is 3, so it is lost when 2 are lost.',
   ),
   INV035: error(
@@ -255,7 +255,7 @@ export const codes = {
   ),
   INV063: note(
     'an optional question of "plan init" is still open',
-    'swarm.stackFile, before.rsync, before.rclone and before.recipients are unset for as long as they hold a placeholder. Answer the question, or write null to decline it. Once backups have an off-host target, before.recipients must be answered.',
+    'swarm.stackFile, before.rsync, before.rclone and before.recipients are unset for as long as they contain a placeholder. Answer the question, or write null to decline it. Once backups have an off-host target, before.recipients must be answered.',
   ),
   INV064: note(
     'a path ends with a space',
@@ -267,7 +267,7 @@ export const codes = {
   ),
   INV066: error(
     'the cluster is too large',
-    'An inventory may have up to 1,000 hosts, of which up to 32 are servers. Every host has its own scripts, and a pre-incident bundle has all of them once for each server.',
+    'An inventory may have up to 1,000 hosts, of which up to 32 are servers. Every host has its own scripts, and each of those lists all servers.',
   ),
   INV067: error(
     'a name is both a host and a zone',
@@ -379,7 +379,7 @@ export const codes = {
   ),
   BUN012: error(
     'file is not part of the bundle',
-    'The compared directory holds a file that this inventory does not produce. A script left over from an earlier compilation could be run by mistake.',
+    'The compared directory contains a file that this inventory does not produce. A script left over from an earlier compilation could be run by mistake.',
   ),
   BUN013: error(
     'file has the wrong mode',
@@ -437,7 +437,7 @@ export const codes = {
   ),
   BUN030: error(
     'directory or archive is not a bundle',
-    '"plan pack" and "plan verify" need SHA256SUMS and the plan.json it lists. A pre-incident bundle has a plan.json in each recovery host\'s directory.',
+    '"plan pack" and "plan verify" need SHA256SUMS and the plan.json it lists. Bundles of earlier releases may have a plan.json in each recovery host\'s directory.',
   ),
   BUN031: error(
     'checksum mismatch',
@@ -458,7 +458,7 @@ export const codes = {
   ),
   BUN035: error(
     'bundle cannot be read for packing',
-    'The directory holds a link, a special file or a name with unusual characters, or it cannot be read. Bundles have only regular files.',
+    'The directory contains a link, a special file or a name with unusual characters, or it cannot be read. Bundles have only regular files.',
   ),
   BUN036: error(
     'bundle to pack is not complete',
@@ -524,7 +524,7 @@ export const codes = {
   ),
   TOOL005: error(
     'two different files for the same tool',
-    'The directory holds two files for one tool and architecture, and their bytes differ, for example two releases of etcd. plan does not guess. If the bytes are equal, one of them is used.',
+    'The directory contains two files for one tool and architecture, and their bytes differ, for example two releases of etcd. plan does not guess. If the bytes are equal, one of them is used.',
   ),
   TOOL006: error(
     'tool has the wrong version',
@@ -541,11 +541,11 @@ export const codes = {
   ),
   TOOL009: error(
     'bundled tool is missing or modified',
-    '"plan emit" reads tools from tools/ next to plan.json, or one level up in a pre-incident bundle. Each must match the SHA-256 in the plan.',
+    '"plan emit" reads tools from tools/ next to plan.json, or one level up in a bundle of an earlier release. Each must match the SHA-256 in the plan.',
   ),
   REV001: error(
     'directory is not a bundle that can be reviewed',
-    '"plan review" and "plan diff" read the directory that "plan compile --out" wrote. Its SHA256SUMS lists every file. Give the directory that holds SHA256SUMS, or for "plan diff" a plan.json.',
+    '"plan review" and "plan diff" read the directory that "plan compile --out" wrote. Its SHA256SUMS lists every file. Give the directory that contains SHA256SUMS, or for "plan diff" a plan.json.',
   ),
   REV002: error(
     'file is missing from the bundle or was changed',
@@ -608,7 +608,7 @@ export const codes = {
   ),
   RCD001: error(
     'invalid log entry',
-    'Scripts run with --apply append to plan-recovery/log in the data directory (record.jsonl in older bundles). "plan record" merges these files. Unreadable input is an error, because the timeline would have a gap.',
+    'Scripts run with --apply append to plan-recovery/log in the data directory (record.jsonl in older bundles). "plan record" merges these files. Unreadable input is an error, because the timeline would be incomplete.',
   ),
   RCD002: warning(
     'last log line is incomplete',

@@ -113,7 +113,7 @@ export function listUnfinishedWork(
   if (hasRepository && readWorld('state/database/app.json') === '')
     problems.push('the database has not been restored');
   if (listWorld('state/node').some((node) => readWorld(`state/node/${node}/mark`) !== '')) {
-    problems.push('the Swarm is still marked as being recovered');
+    problems.push('a Swarm node still has the in-progress label of the recovery');
   }
   return problems;
 }

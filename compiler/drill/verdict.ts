@@ -55,9 +55,7 @@ export function judgeDrill(incident: Incident): Verdict {
     unsafe: [
       ...new Set(readLines('violations')),
       ...(wasPartitioned(incident) ? listPartitionViolations(rows ?? [], keptRows) : []),
-      ...needless.map(
-        ({ id }) => `${id} was given up, although its disk had survived the incident`,
-      ),
+      ...needless.map(({ id }) => `${id} was removed, although its disk had survived the incident`),
     ],
   };
 }

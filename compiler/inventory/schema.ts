@@ -214,7 +214,7 @@ export const hostObject = strict({
     pathRule(deepPath, `${pathSyntax}, with at least two components`),
     deepPath,
     {
-      description: `Control Plane data directory, which holds etcd/ and certificates/. With systemd the default is ${defaultDataDirectory.systemd}.`,
+      description: `Control Plane data directory, which contains etcd/ and certificates/. With systemd the default is ${defaultDataDirectory.systemd}.`,
       examples: ['/data/pgedge/control-plane'],
     },
     isPath(deepPath),
@@ -439,7 +439,7 @@ export const recoveryObject = strict({
     .default('evidence')
     .meta({
       description:
-        'evidence: reattach hosts that still have their disk, host entry and credentials. guide: remove every other server host, including from its databases, and join it again.',
+        'evidence: reattach hosts that still have their disk, their credentials and their record in the Control Plane. guide: remove every other server host, including from its databases, and join it again.',
       examples: ['evidence'],
     }),
   restart: z
@@ -514,7 +514,7 @@ export const recoveryObject = strict({
         searchPath,
         {
           description:
-            'Directory that holds etcd, etcdctl and etcdutl 3.6 on the hosts. By default the system PATH is searched.',
+            'Directory that contains etcd, etcdctl and etcdutl 3.6 on the hosts. By default the system PATH is searched.',
           examples: ['/opt/etcd-3.6'],
         },
         isPath(searchPath),

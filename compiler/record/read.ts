@@ -41,7 +41,7 @@ function unreadable(file: string, line: number, cut: boolean): Diagnostic {
     what: cut ? 'the last line is incomplete' : 'this line is not a valid log entry',
     why: cut
       ? 'The host probably lost power while writing it. The other lines are still used.'
-      : 'The timeline would have a gap.',
+      : 'The timeline would be incomplete.',
     remedy: cut ? 'Copy the file again, unless the host did lose power.' : useOriginal,
   });
 }

@@ -139,7 +139,7 @@ function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): read
   const hostDecisions = listHostDecisions(runs, facts);
   // Older scripts do not log decisions, but their `--also` option shows which hosts the operator chose to remove.
   const options =
-    hostDecisions.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
+    hostDecisions.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'remove' };
   const chosen = runs.flatMap((run) => {
     const words = run.arguments.flatMap((word) => word.split(/(?<=^--[a-z-]+)=/u));
     return words.flatMap((word, index) => {

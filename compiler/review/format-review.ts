@@ -129,7 +129,7 @@ function formatModules(result: ReviewResult, isUsualOnly = false): readonly stri
       ? subjects.reduce((rest, subject) => rest - subject.lines, lines)
       : (subjects.find((subject) => subject.name === name)?.lines ?? 0);
   return [
-    'To review the code, read it by subject in AUDIT.html. Each function is counted once.',
+    'To review the code, read it by module in AUDIT.html. Each function is counted once.',
     'The usual recovery is triage.sh, recover.sh, the scripts that the runbook lists and promotion, without their rare paths.',
     formatRow('Lines', ['usual recovery', 'remaining code'].slice(0, parts.length)),
     ...listModuleNames(result)
@@ -179,7 +179,7 @@ function formatNewItems(
   return [
     `New, not in ${knownFile}: ${fresh.length} of ${result.digests.length} items`,
     ...changed.flatMap((name) => [
-      `In subject ${name}:`,
+      `In module ${name}:`,
       ...[...groups.values()].filter(([{ subject }]) => subject === name).map(formatGroup),
     ]),
     ...(unchanged.length === 0 ? [] : [`Nothing is new in: ${unchanged.join(', ')}`]),

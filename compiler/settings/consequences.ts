@@ -43,12 +43,14 @@ export const consequences: Readonly<Record<string, Describe>> = {
   ),
   'swarm.stack': mustMatch('the name of the deployed stack'),
   'swarm.stackFile': always(
-    note('Backups hold this file, and a new Swarm deploys it. Keep it current on every server.'),
+    note('Backups contain this file, and a new Swarm deploys it. Keep it current on every server.'),
   ),
   'swarm.dockerSocket': mustMatch("Docker's socket on every host"),
   systemd: mustMatch('that of the Control Plane on every host'),
   api: always(
-    note('The scripts call the API over TLS. Every host needs these files, and backups hold them.'),
+    note(
+      'The scripts call the API over TLS. Every host needs these files, and backups contain them.',
+    ),
   ),
   'hosts[].id': mustMatch("the Control Plane's host ID"),
   'hosts[].addresses': mustMatch("the machine's address, with that of etcd first"),
@@ -60,7 +62,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
     note('The scripts refuse to run on any other machine, except for a replacement.'),
   ),
   'hosts[].state': always(
-    note('The bundle is for one incident, in which this has become of the host.'),
+    note('The bundle applies only to an incident that leaves the host in this state.'),
   ),
   'hosts[].zone': noEffect,
   'hosts[].notes': noEffect,
@@ -113,7 +115,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
     const standard = usual.deadlines[key.split('.')[2] as keyof typeof usual.deadlines];
     return Number(value) < standard
       ? warning(
-          `This wait gives up after ${value} s instead of ${standard} s, which can stop a recovery that is only slow.`,
+          `This wait times out after ${value} s instead of ${standard} s, which can stop a recovery that is only slow.`,
         )
       : note(`A step that hangs is reported after ${value} s instead of ${standard} s.`);
   },
@@ -134,7 +136,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
   'before.allowUnencrypted': always(
     note('Off-host copies are sent even if before.recipients is empty.'),
   ),
-  'before.files': always(note('Every backup also holds these files.')),
+  'before.files': always(note('Every backup also contains these files.')),
 };
 
 export function describeSetting(inventory: InventoryText, setting: Setting): Consequence {
@@ -187,7 +189,7 @@ export function listShortcomings(inventory: InventoryText): readonly Consequence
     (rsync ?? rclone) !== null &&
       before.recipients.length === 0 &&
       warning(
-        "The copies are not encrypted, and hold the cluster's CA key and database passwords. Set before.recipients.",
+        "The copies are not encrypted, and contain the cluster's CA key and database passwords. Set before.recipients.",
       ),
     backupZone?.isCertain === false &&
       note(

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check.sh: verify that quorum is lost, and plan its restoration on this server
+# check.sh: verify that quorum is lost, and plan how to restore it on this server
 #
 # Cluster acme. Run as root on the recovery host.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
@@ -9,10 +9,10 @@
 #
 # Options:
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
-#   --from FILE   restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data
+#   --from FILE   restore this backup instead of this host's data, losing every change made since; give the path of etcd/ to force the use of this host's data
 #   --identity FILE   the age private key for an encrypted backup
-#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good
-#   --no-partition   confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them
+#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data irreversibly
+#   --no-partition   confirm that the absent servers did not keep running without this host, so nodes with replicas need not wait for them
 #   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --retire HOST,HOST   no machine will replace these hosts
@@ -137,16 +137,16 @@ select_hosts() {
 
 preflight() {
   require_expected_host_and_tools
-  require_working_disk_and_clock revival
+  require_working_disk_and_clock force-new-cluster
   require_quick_name_lookup "${ADDRESS}"
   select_recovery_dir_for_phase_1
   require_no_unfinished_recovery
   select_restore_source 'local' '' ''
   require_valid_fenced_option "${BACKUP_VOTERS}"
   require_recoverable_host "${CREDENTIALS_DIR}"
-  survey_servers "${SERVERS[*]}"
+  assess_quorum_of_servers "${SERVERS[*]}"
   OWN_STATE="${STATE_OF["${HOST}"]}"
-  note_evidence_of_partition
+  record_evidence_of_partition
   require_quorum_lost "${SOURCE}"
   require_usable_restore_source
   assess_swarm
@@ -169,7 +169,7 @@ show_restore_plan() {
   local irreversible
   irreversible=$(describe_irreversible_restore_effects "${plan}")
   printf '\nWhat happens:\n'
-  list_restore_effects "${plan}" | jq_format_consequences -Rnr --argjson all true
+  list_restore_effects "${plan}" | jq_format_effects -Rnr --argjson all true
   printf '\nCannot be undone: %s\n' "${irreversible}"
 } >&3
 
@@ -179,7 +179,7 @@ show_restore_plan() {
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: ADDRESS, API_URL, CLIENT_URL, DATA_DIR, DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER,
 #   HOST, MACHINE_ID, OTHER_SERVERS, PEER_URL, PLAN, PREPARE_SCRIPT, RECOVERY_API, RECOVERY_ETCD, RECOVERY_HOST,
@@ -188,7 +188,7 @@ show_restore_plan() {
 
 # == machine.sh
 
-# Requires that this is the script's host, and that it has the tools that every script needs.
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -304,8 +304,8 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
+# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
 require_service_matches_inventory() {
   local container service
   container=$(get_latest_container)
@@ -429,7 +429,7 @@ list_nat_addresses() {
   done </etc/plan-nat-addresses
 }
 
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
@@ -464,10 +464,10 @@ require_hairpin_nat() {
 
 # == swarm/power-cut.sh
 
-# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate.
 # Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
-# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
-# init --force-new-cluster", which renews an expired certificate.
+# takes 20 s to answer without a Swarm leader. The argument is `force-new-cluster` if the calling script can run "docker
+# swarm init --force-new-cluster", which renews an expired certificate.
 require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -476,8 +476,8 @@ require_working_disk_and_clock() {
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
     return
   fi
   require_clock_in_cert_validity "${certificate}" \
@@ -529,7 +529,7 @@ require_hostname_constraints_met() {
 # After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
 # report the real cause first.
 
-# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
 require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
@@ -551,7 +551,7 @@ require_writable_directory() {
   fi
 }
 
-# Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
+# Exits unless this shell's limit on virtual memory (ulimit -v) is high enough for etcd, which maps about 10 GB.
 require_enough_virtual_memory() {
   local limit
   limit=$(ulimit -v)
@@ -564,8 +564,8 @@ require_enough_virtual_memory() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -595,7 +595,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
@@ -630,7 +630,7 @@ probe_replicas() {
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Prints all nodes as a JSON array.
+# Prints all Swarm nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids
@@ -653,9 +653,10 @@ probe_swarm_leader() {
 }
 
 # == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
-# waiting for a lost server, and the others here fail the second time.
+# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
+# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
+# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
+# checked here fail when they are repeated.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
@@ -666,7 +667,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
+# again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -713,15 +715,15 @@ probe_service_existence() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -760,8 +762,8 @@ select_latest_recovery_dir() {
 
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
-# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
+# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery started is down.
+# Sets RUN_DIR for phase 1: to the recovery in progress, or to a new one if the latest got as far as phase 4.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -798,7 +800,7 @@ find_server_in_restored_cluster() {
   serving=$(get_other_servers_in_state serving)
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
-      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
+      retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
       # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
       # A host that has no credentials cannot ask at all.
       if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
@@ -811,9 +813,9 @@ find_server_in_restored_cluster() {
   done
 }
 
-# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the gate
-# directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery is
-# needed.
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the start
+# guard's directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery
+# is needed.
 is_phase_4_interrupted() {
   if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -821,14 +823,14 @@ is_phase_4_interrupted() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
-# Requires that no rollback was interrupted on this host.
+# Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
   if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
   fi
 }
 
-# Requires that no other recovery is unfinished on this host.
+# Exits unless every other recovery on this host has finished or been rolled back.
 # The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
@@ -847,6 +849,8 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
+# Succeeds if the recovery in a directory has set the old etcd data aside, but has neither started with new data nor
+# finished a rollback.
 is_unfinished_recovery_dir() {
   local directory="$1"
   local state
@@ -863,7 +867,8 @@ is_unfinished_recovery_dir() {
   fi
 }
 
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
+get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # == progress.sh
 # Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
@@ -879,8 +884,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -914,7 +919,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -936,9 +941,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -978,8 +983,8 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == credentials.sh
 
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
+# for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -996,8 +1001,8 @@ require_credentials() {
   fi
 }
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1006,7 +1011,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1051,7 +1056,7 @@ load_credentials() {
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
-# Requires certificates that the CA signed, that are valid now and match their keys.
+# Exits unless the etcd certificates are signed by the cluster's CA, are currently valid, and match their keys.
 require_valid_certificates() {
   local directory="$1"
   local name certified_key public_key fix
@@ -1062,7 +1067,7 @@ require_valid_certificates() {
     require_signed_certificate "${directory}" "${name}" "${fix}"
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_openssl_output pkey -pubout -in "${directory}/${name}.key")
-    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # short of memory, openssl can succeed without output
+    if [[ -z "${certified_key}" || -z "${public_key}" ]]; then # if memory is low, openssl may print nothing
       die 75 "could not read the public key of ${name}.crt and ${name}.key" 'check free -m, then run this script again'
     elif [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${fix}"
@@ -1070,8 +1075,8 @@ require_valid_certificates() {
   done
 }
 
-# Says how to replace a bad certificate and its key. The advice is not to restore a backup, which is refused while the
-# cluster has quorum, and otherwise gives up this host's newer etcd data.
+# Prints advice on replacing a bad certificate and its key. It does not suggest restoring a whole backup: the scripts
+# refuse that while the cluster has quorum, and otherwise it would discard this host's newer etcd data.
 get_certificate_fix() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
@@ -1087,7 +1092,7 @@ get_certificate_fix() {
   fi
 }
 
-# Requires that a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
+# Exits unless a certificate has the CA's signature, and is valid now. The CA's own certificate is signed by itself.
 require_signed_certificate() {
   local directory="$1" name="$2" fix="$3"
   local verdict
@@ -1098,7 +1103,7 @@ require_signed_certificate() {
   die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
 }
 
-# An openssl that cannot load its algorithms rejects every certificate. Making a throwaway key shows whether it can.
+# Exits unless openssl can generate a throwaway key. If it cannot load its algorithms, it rejects every certificate.
 require_working_openssl() {
   local error
   if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
@@ -1122,7 +1127,7 @@ get_ca_fingerprint() {
 }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
 # Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, HAS_LEADER_OF, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
@@ -1174,8 +1179,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -1218,16 +1223,16 @@ probe_server_at_urls() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
 probe_etcd_servers() {
-  local surveyed="$1" seconds="${2:-}"
+  local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
+  if [[ -z "${servers}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
   while read -r host state revision voters has_leader; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only the check reads it
+    # shellcheck disable=SC2034  # only check.sh reads it
     HAS_LEADER_OF["${host}"]="${has_leader}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
@@ -1272,7 +1277,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -1384,7 +1389,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
 add_time_for_name_lookup() {
   local seconds="$1"
   if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
@@ -1392,7 +1398,7 @@ add_time_for_name_lookup() {
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
+# by looking for the key of this host's own record.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1426,9 +1432,9 @@ get_control_plane_etcd_value() {
 
 # == source.sh
 
-# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
-# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
-# credentials are in a data directory or an opened backup.
+# Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
+# ports, and the service that the inventory describes. These checks do not depend on quorum being lost, so a healthy
+# cluster passes them too. `directory` has the credentials: it is the data directory or an extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
@@ -1443,7 +1449,7 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Requires that this machine has the release of the Control Plane that wrote the opened backup.
+# Exits unless this machine has the release of the Control Plane that wrote the backup to be restored.
 # Rarely: a backup is restored
 require_installed_version_of_backup() {
   local version
@@ -1452,9 +1458,9 @@ require_installed_version_of_backup() {
   require_version_of_backup 'this machine' "${version}"
 }
 
-# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
-# attempt restores the same.
-# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+# Exits unless there is data or a backup to restore, it matches any checksum in the inventory, and a second attempt
+# restores the same data as the first.
+# The arguments are what the inventory says to restore. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
 #   restored   nothing, because phase 2 has already put a snapshot in place
@@ -1473,19 +1479,19 @@ select_restore_source() {
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
-  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
+  elif [[ -n "${planned_file}" ]] && ! has_earlier_restored_cluster; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
     require_no_running_server
-    die_listing_available_backups "${DATA_DIR} holds no Control Plane data"
+    die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
   fi
   # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
-# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
+# Exits instead of suggesting a backup if another server's etcd is running: that server has newer data, and may already
+# have been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
 require_no_running_server() {
   local host listening
   local -a peer_urls=()
@@ -1493,15 +1499,15 @@ require_no_running_server() {
   listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
   for host in "${OTHER_SERVERS[@]}"; do
     if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
-      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
+      die 75 "${DATA_DIR} contains no Control Plane data, but etcd is running on ${host}" \
         "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
     fi
   done
 }
 
-# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
+# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
 # then lost again, this host's data is newer than the snapshot that the inventory names.
-has_been_restored() {
+has_earlier_restored_cluster() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
@@ -1521,6 +1527,7 @@ require_unchanged_restore_source() {
   fi
 }
 
+# Exits if the Control Plane is running on the restored data, which it must not do before phase 4.
 require_restored_data_unused() {
   local state stop_command
   state=$(get_service_state)
@@ -1542,9 +1549,9 @@ require_checksum() {
   fi
 }
 
-# Requires that the data to restore is intact and fits on the disk, that the Control Plane has the release that wrote
-# it, and that no server that answers has a higher revision. Unless a source was named, no backup here may have one.
-# Sets LOCAL_BACKUPS, and FILE_REVISION to the revision of the database file of a member that is not running.
+# Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
+# and no server that answers has a higher revision. Without --from, a local backup with a higher revision stops it too.
+# Sets LOCAL_BACKUPS. If this host's etcd is not running, sets FILE_REVISION to the revision of its database file.
 require_usable_restore_source() {
   local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
@@ -1580,7 +1587,7 @@ get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
 }
 
-# Succeeds if --from names this host's etcd directory, which is how the operator insists on that data.
+# Succeeds if --from names this host's etcd directory, with which the operator chooses that data over any backup.
 is_own_data_requested() {
   local path
   if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -1588,7 +1595,7 @@ is_own_data_requested() {
   [[ "${path}" == "${DATA_DIR}/etcd" ]]
 }
 
-# Like list_backups, but with the highest revision first. An old snapshot that was just copied here has a new date.
+# Like list_backups, but highest revision first. Dates can mislead: an old snapshot gets a new one when it is copied.
 list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
 
 # Exits because this host's etcd data cannot be used, and lists what could be restored instead.
@@ -1601,7 +1608,7 @@ die_listing_available_backups() {
   die_offering_backups "${problem}" "${backups}" "${file_revision}"
 }
 
-# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+# Exits unless there is room for the snapshot and the restored data, which can be far larger than a compressed backup.
 require_room_to_restore() {
   local file_size snapshot_size
   file_size=$(get_file_size "${BACKUP_FILE}")
@@ -1621,7 +1628,7 @@ require_backup_voters_fenced() {
   done
 }
 
-# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
+# Exits unless this host's etcd data is complete and belongs to this cluster, and there is room to restore it.
 require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi
@@ -1699,7 +1706,7 @@ require_responding_file_system() {
 # == fencing.sh
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Requires that --fenced names only other servers.
+# Exits unless --fenced names only other servers.
 # The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
 # A host whose IP address has changed is also accepted, because its old machine has to be fenced.
 require_valid_fenced_option() {
@@ -1718,7 +1725,7 @@ require_valid_fenced_option() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Requires that no etcd listens at the former address of a server that has moved.
+# Exits unless etcd has stopped at the former address of every server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
 require_no_etcd_at_old_addresses() {
@@ -1753,15 +1760,16 @@ is_certificate_valid_for() {
   [[ "${verdict}" == *'does match'* ]]
 }
 
-is_certificate_outdated() {
+# Succeeds if this host's IP address has changed, and its etcd certificate does not cover the new one.
+is_certificate_for_old_address() {
   has_own_address_changed && ! is_certificate_valid_for certificates/etcd-server.crt "${ADDRESS}"
 }
 
 # ==== 7. Archives =====================================================================================================
 
 # == files.sh
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
+# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
+# this machine, or else from this host's backup archive.
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
@@ -2033,14 +2041,14 @@ assess_quorum_from_probes() {
   result=$(
     for host in "${SERVERS[@]}"; do
       echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
+    done | jq_assess_server_probes -Rnr
   )
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
-# as down here, so phase 1 must also have the operator confirm that they are off.
-# `source` is `local` if this host's own etcd data is to be restored.
+# Exits unless no server has a leader, and too few voting members can run to elect one. Unreachable servers count as
+# down here, so phase 1 must also have the operator confirm that they are off. `source` is `local` if this host's own
+# etcd data is to be restored.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
@@ -2063,7 +2071,7 @@ require_quorum_lost() {
   if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
 
   # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
-  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
+  if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
 
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
   fix=$(get_quorum_not_lost_advice)
@@ -2091,9 +2099,9 @@ get_quorum_not_lost_advice() {
   echo "${advice}"
 }
 
-# Requires that no etcd listens at the former address of a server that has moved.
-# Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
-survey_servers() {
+# Exits unless etcd has stopped at the former address of every server that has moved.
+# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
   probe_etcd_servers "${servers}" "${seconds}"
@@ -2104,7 +2112,7 @@ survey_servers() {
   assess_quorum_from_probes
 }
 
-# Exits if the latest survey has found a server that has a leader, or might have one.
+# Exits if the latest probes have found a server that has a leader, or might have one.
 require_no_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
@@ -2145,20 +2153,20 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
     fi
   done
 }
 
-# == assess-survey.jq
+# == assess-server-probes.jq
 
 # Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
 # reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
 # that result, and a phrase that says how many voting members can run.
-jq_assess_survey() {
+jq_assess_server_probes() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
@@ -2198,29 +2206,30 @@ jq_assess_survey() {
     | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
 }
 
-# ==== 21. Check =======================================================================================================
-# Turns what the check has observed into the restore plan. Bash only collects facts. One jq program, which reads nothing
-# else, derives every decision from them, and the screen that the operator confirms shows that plan.
+# ==== 21. Making the restore plan =====================================================================================
+# Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
+# the facts. One jq program derives every decision from those facts, and from nothing else.
 #
 # State in $RUN_DIR: current, revision, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == facts.sh
-# Collects the facts from which the restore plan follows. The preflight checks have already observed most of them.
+# Collects the facts from which the restore plan is derived. The preflight checks have already observed most of them.
 
-# Prints the facts as JSON. The first argument says whether phase 3 invalidates old auth tokens: never, always or
-# if-needed. The others are further objects, with the facts about the orchestrator.
+# Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
+# tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
 describe_facts() {
-  local token_window="$1" extras=("${@:2}")
+  local invalidate_tokens="$1" extras=("${@:2}")
   local hosts uptime now progress addresses options decisions backup earlier databases
   local digest='' is_new='true' leader_seen=''
   hosts=$(describe_hosts)
   uptime=$(get_uptime)
   progress=$(describe_progress)
-  addresses=$(describe_addresses)
-  # A running member may write to its files without changing a key, so its revision identifies its data instead.
+  addresses=$(format_new_addresses)
+  # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
+  # data is identified by its revision instead.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
-  options=$(list_decisive_options)
+  options=$(list_options_affecting_plan)
   decisions=$(get_lost_host_decisions)
   backup=$(describe_backup)
   earlier=$(describe_earlier_attempt)
@@ -2234,10 +2243,10 @@ describe_facts() {
     --arg hosts "${hosts}" --arg addresses "${addresses}" --arg destroyed "${DESTROYED_HOSTS}" \
     --arg source "${SOURCE}" --arg digest "${digest%% *}" --arg file_revision "${FILE_REVISION}" \
     --arg backups "${LOCAL_BACKUPS}" --argjson is_new "${is_new}" --arg leader_seen "${leader_seen}" \
-    --arg options "${options}" --arg decisions "${decisions}" --arg token_window "${token_window}"
+    --arg options "${options}" --arg decisions "${decisions}" --arg invalidate_tokens "${invalidate_tokens}"
 }
 
-# Prints how far the recoveries on this host have come.
+# Prints the state of the recovery in RUN_DIR, and the name of this host's current recovery, if it has one.
 describe_progress() {
   local current state
   current=$(get_current_recovery_dir plan-recovery)
@@ -2245,11 +2254,11 @@ describe_progress() {
   echo "${state}${current:+ ${current##*/}}"
 }
 
-# Prints a line for each host: `client` and the result of describe_client, or `server` and what the survey has found,
-# with any of these marks:
+# Prints a line for each host. A client host's line is `client` and the result of describe_client. A server's line is
+# `server`, its name, the results of probing its etcd, and any of these flags:
 #   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
 #   moving    its address has changed in this run, so its old machine may still be running at the former address
-#   moved     this host has a new address, or the inventory has one that this host's files may lack
+#   moved     this host has a new address, or its files may not have the inventory's address yet
 describe_hosts() {
   local host state marks service_state
   for host in "${SERVERS[@]}"; do
@@ -2277,15 +2286,15 @@ describe_client() {
   echo "${host} ${state_of["${port}"]}"
 }
 
-# Prints FLAG VALUE for each option of this run that affects the plan.
-list_decisive_options() {
+# Prints FLAG VALUE for each option of this run that affects the restore plan.
+list_options_affecting_plan() {
   local flag
   for flag in "${PLAN_FLAGS[@]}"; do
     if [[ -n "${OPTIONS["${flag}"]:-}" ]]; then printf '%s %s\n' "${flag}" "${OPTIONS["${flag}"]}"; fi
   done
 }
 
-# Prints HOST=FATE for each host that the operator has given up, in this run or earlier in this recovery.
+# Prints HOST=replace or HOST=retire for each such decision, whether made in this run or earlier in this recovery.
 get_lost_host_decisions() {
   load_lost_host_decisions ''
   add_lost_hosts_from_options
@@ -2316,7 +2325,8 @@ describe_earlier_attempt() {
     --arg current "${current}" --arg markers "${markers}"
 }
 
-# Prints the database nodes in the data that will be restored, or nothing if they are not read.
+# Prints the database nodes in the data that will be restored, as JSON: null if that data cannot be read. Prints nothing
+# with --skip-forecast.
 describe_databases() {
   local file='etcd/member/snap/db' own_revision state
   if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
@@ -2332,7 +2342,7 @@ describe_databases() {
 
 # Prints the database nodes and the time of this host's last heartbeat, from the given database file or backup.
 # An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
-# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
+# larger than 256 MB or does not fit: it only serves to predict what happens to each node, which is not worth a delay.
 read_state_to_restore() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
@@ -2357,9 +2367,9 @@ read_state_to_restore() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# If the survey has found a leader on another server, notes the revision at which this host was cut off from it. The check
-# cannot save that evidence on disk, so phase 1 does.
-note_evidence_of_partition() {
+# If another server has a leader while this host has none, this host was cut off by a network partition. Writes this
+# host's etcd revision to the scratch directory as evidence. check.sh is read-only, so phase 1 saves that file to disk.
+record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
     echo "${REVISION_OF["${HOST}"]}"
@@ -2371,9 +2381,9 @@ note_evidence_of_partition() {
 # ==== 5. State ========================================================================================================
 
 # == restore-plan.sh
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 read_stored_plan() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
@@ -2381,7 +2391,7 @@ read_stored_plan() {
 }
 
 # Prints the addresses that differ from the inventory's, in the form of --moved.
-describe_addresses() {
+format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
     if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
@@ -2389,12 +2399,12 @@ describe_addresses() {
   echo "${moves}"
 }
 
-# ==== 21. Check =======================================================================================================
+# ==== 21. Making the restore plan =====================================================================================
 
 # == describe-earlier-attempt.jq
 
-# Prints what an earlier attempt at phase 1 has left. $plan has the promotion rule and the steps of its plan. If an
-# earlier release has made that attempt, $current and $markers have the same information.
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of that
+# attempt's restore plan. Earlier releases wrote marker files instead, which arrive in $current and $markers.
 jq_describe_earlier_attempt() {
   jq '
     def has_marker($name): $markers | contains($name);
@@ -2410,8 +2420,8 @@ jq_describe_earlier_attempt() {
 # ==== 7. Archives =====================================================================================================
 
 # == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
@@ -2498,12 +2508,13 @@ get_snapshot_metadata() {
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
-# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
+# Runs a tar command or pipeline. Fails if tar finds that the archive is malformed, truncated or lacks a requested file.
 is_tar_archive_readable() {
   local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
   is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
 }
 
+# Succeeds if the archive that was opened into `directory` is neither encrypted nor compressed.
 is_plain_archive() {
   local directory="$1"
   [[ -z "$(<"${directory}/decoders")" ]]
@@ -2562,10 +2573,10 @@ extract_snapshot() {
 # ==== 9. Restore ======================================================================================================
 
 # == backups.sh
-# Compares this host's data with its backups. `backups` has a line from list_backups for each, highest revision first.
+# Compares this host's etcd data with its backups. `backups` is the output of list_backups, highest revision first.
 
-# Refuses to restore a revision if a backup on this host has a higher one, as after a disk was restored from an image.
-# The backup is not chosen automatically, because it could also come from a recovery that was rolled back.
+# Exits if a backup on this host has a higher revision than the data to restore, as after a disk was restored from an
+# image. That backup is not chosen automatically, because it could come from a recovery that was rolled back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -2574,7 +2585,7 @@ require_no_newer_backup() {
       warn "could not read the revision of ${path}, so that backup is not considered"
     elif [[ -n "${path}" ]] && ((revision > restored)); then
       age=$(get_age "${created}")
-      info "To give up the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+      info "To discard the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
       die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
         "restore the backup: bash recover.sh --from ${path@Q}"
     fi
@@ -2588,13 +2599,12 @@ require_no_newer_backup() {
 # Sets: STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
 # State in plan-recovery/, on disk or in etcd: snapshots
 
-# == revival.sh
+# == force-new-cluster.sh
 
-# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
-# or else has a stack file to create one.
-# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, revive (docker swarm init
-# --force-new-cluster), create, or replace (leave the Swarm and create a new one, because this machine's address has
-# changed).
+# Exits unless this machine either manages a Swarm that is usable and has no other recovery in progress, or has a stack
+# file from which to create one.
+# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, force (docker swarm init --force-new-cluster),
+# create, or replace (leave the Swarm and create an empty one, because this machine's address has changed).
 assess_swarm() {
   local node_state
   load_docker_info
@@ -2616,19 +2626,19 @@ assess_swarm() {
   fi
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_swarm_safe_to_reinit
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then
+    require_safe_to_force_new_cluster
     if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
-    if is_run_by_recover_sh; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
-    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+    if is_run_by_recover_sh; then inform_once "Forcing a new Swarm cluster restarts this host's containers" && return; fi
+    warn "forcing a new Swarm cluster restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_other_recovery_in_swarm
     require_service_or_stack_file
   fi
 }
 
-# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
-# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+# Refuses to create a Swarm while the files of the old one exist. After --force-new-cluster has failed, Docker can
+# report no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
 require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
@@ -2661,18 +2671,19 @@ require_swarm_manager() {
   esac
 }
 
+# Prints `keep` if the Swarm has a leader or elects one, or `force` if it needs --force-new-cluster.
 get_swarm_action() {
   local counts reachable others leader
   counts=$(count_other_managers)
   read -r reachable others <<<"${counts}"
   if ((others == 0)); then
     leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo force; fi
   elif ! is_manager_majority "${reachable}" "${others}"; then
-    echo revive
+    echo force
   else
     wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
+      'restart Docker on each manager, or stop it on the others, so that a new Swarm cluster is forced here' elected probe_swarm_leader
     echo keep
   fi
 }
@@ -2695,32 +2706,32 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
-# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_swarm_safe_to_reinit() {
+# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
+# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
+require_safe_to_force_new_cluster() {
   local docker_root free=''
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
   if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
-    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
+    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+      'force a new Swarm cluster yourself, unless the Swarm is autolocked: docker swarm init --force-new-cluster; then run this script again'
   elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so it cannot be revived' \
+    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
 
 require_no_other_recovery_in_swarm() {
-  local own_node marks
+  local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
+  if [[ -n "${recoveries}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
       'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
   fi
 }
@@ -2735,17 +2746,17 @@ require_service_or_stack_file() {
   fi
 }
 
-# Prints the options of "docker swarm init" with which a revived Swarm keeps its network settings, separated by spaces.
-list_revival_options() {
+# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
+list_force_new_cluster_options() {
   local docker_root="$1"
   local address interface
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
   interface=$(get_address_behind_nat "${address}")
   {
-    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
   } | paste -sd ' '
 }
 
@@ -2816,8 +2827,8 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Prints the named address from the settings, but only if this machine still has that address. The settings may come
-# from a lost machine or a former network.
+# Prints an address from the saved Swarm settings, such as listenAddress, but only if this machine still has that
+# address. The settings may come from a lost machine or a former network.
 get_saved_address_if_local() {
   local name="$1"
   local address
@@ -2871,7 +2882,8 @@ report_new_swarm_settings() {
 # == swarm-settings.jq
 
 # Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
+# in docker-state.json.
 jq_swarm_settings() {
   jq '
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
@@ -2945,14 +2957,14 @@ has_stale_swarm_address() {
 # Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
 # the rehearsal (the scheduled test restore of a backup).
 
-# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
-# Without a Swarm leader, the service's constraints cannot be read. The check cannot wait until the Swarm has been
-# revived, because that takes the databases down. So this exits if the last container had another host name and the
-# stack file also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host
-# name may come from "hostname:".
+# Exits unless this machine still has the host name, if any, that the Control Plane's placement constraints require.
+# Without a Swarm leader, the constraints cannot be read, and checking after --force-new-cluster is too late, because
+# that takes the databases down. In that case, this exits if the last container had another host name and the stack file
+# also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host name may come
+# from "hostname:".
 require_unchanged_host_name() {
   local service former current stack constraints
-  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
+  if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
     require_placement_matches_host "${service}"
@@ -2962,7 +2974,7 @@ require_unchanged_host_name() {
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
   if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after it has forced a new Swarm cluster, until you change that constraint"
     return
   fi
   stack=$(read_stack_file "${STACK_PATH}")
@@ -3052,14 +3064,14 @@ get_stack_values() {
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
 }
 
-# ==== 21. Check =======================================================================================================
+# ==== 21. Making the restore plan =====================================================================================
 
 # == swarm/facts.sh
 
 describe_swarm() {
   local docker_root options='' stack=''
   docker_root=$(get_docker_info .DockerRootDir)
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then options=$(list_revival_options "${docker_root}"); fi
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then options=$(list_force_new_cluster_options "${docker_root}"); fi
   if is_one_of "${SWARM_ACTION}" create replace; then stack=$(hash_stream <"${STACK_SOURCE}"); fi
   jq_describe_swarm -c --arg action "${SWARM_ACTION}" --arg root "${docker_root}" --arg options "${options}" \
     --arg stack "${stack}" <<<"${SWARM_SETTINGS}"
@@ -3067,12 +3079,12 @@ describe_swarm() {
 
 # ==== 8. Swarm ========================================================================================================
 
-# == revival-addresses.jq
+# == force-new-cluster-addresses.jq
 
 # Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
 # the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
 # node that listened on all addresses listens on $interface instead.
-jq_revival_addresses() {
+jq_force_new_cluster_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
     | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
@@ -3084,14 +3096,15 @@ jq_revival_addresses() {
     | to_entries[] | select(.value) | .key, .value' "$@"
 }
 
-# ==== 21. Check =======================================================================================================
+# ==== 21. Making the restore plan =====================================================================================
 
 # == swarm/describe-swarm.jq
 
-# Reads the Swarm's settings, and prints the facts about the Swarm. Only a new Swarm needs the settings and the stack file.
+# Reads the Swarm's settings, and prints the facts about the Swarm for the restore plan. The settings and the stack
+# file's digest are included only if phase 1 has to create an empty Swarm.
 jq_describe_swarm() {
   jq '
-    {orchestrator: ({$action, dockerRoot: $root, revivalOptions: ($options / " ")}
+    {orchestrator: ({$action, dockerRoot: $root, forceNewClusterOptions: ($options / " ")}
       + if $stack == "" then {} else {stackDigest: $stack, settings: .} end)}' "$@"
 }
 
@@ -3099,7 +3112,7 @@ jq_describe_swarm() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on, such as ready or down.
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
@@ -3126,9 +3139,8 @@ probe_node() {
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
 # expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
+# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
+# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -3138,7 +3150,7 @@ load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring; then
+  if is_restoring_etcd; then
     if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
@@ -3166,7 +3178,7 @@ add_lost_hosts_from_options() {
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring() {
+is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
@@ -3196,13 +3208,13 @@ has_decoder_expected_outcome() {
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  # When the system fails to read the file, age still names the part that it was reading, such as the header.
+  # An I/O error is not damage, but age's message would match below, because it names the part that was being read.
   if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
   has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if a backup archive can be decrypted and decompressed to its end. The pipeline is tested with one more
-# program each time, because the failure of one program looks like a truncated file to the next.
+# Succeeds if a backup archive can be decrypted and decompressed to its end. This runs the first decoder alone, then the
+# first two, and so on, because the failure of one program looks like a truncated file to the next.
 is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0
@@ -3242,8 +3254,8 @@ stream_snapshot() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
+# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
@@ -3256,6 +3268,7 @@ read_etcd_database_state() {
   printf '%s\n' "${records}"
 }
 
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -3271,11 +3284,11 @@ read_etcd_state_under_key_root() {
 
 # == decode-records.jq
 
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
-# the creation time in its quarantine record matches the instance's own.
+# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
+# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
+# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
+# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -3293,12 +3306,12 @@ jq_decode_records() {
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
-# ==== 21. Check =======================================================================================================
+# ==== 21. Making the restore plan =====================================================================================
 
 # == summarize-nodes.jq
 
-# Reads the databases' state in etcd, and keeps only what the forecast needs. Patroni's keys can contain passwords, and
-# a plan is shown to other people.
+# Reads the databases' state in etcd, and keeps only the fields that forecast_node needs. Patroni's keys can contain
+# passwords, which must stay out of the restore plan, because other people may review it.
 jq_summarize_nodes() {
   jq '
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
@@ -3314,14 +3327,14 @@ jq_summarize_nodes() {
 
 # == collect-facts.jq
 
-# Converts the values that describe_facts passes into one document, and adds the objects that it reads to that.
+# Builds the facts for a restore plan from the arguments of describe_facts, and merges in the JSON objects on stdin.
 jq_collect_facts() {
   jq '
     def lines: split("\n")[] | select(. != "");
     def number: [select(test("^[0-9]+$")) | tonumber][0];
 
     [$hosts | lines | split(" ")] as $rows
-    | {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $token_window,
+    | {$host, $bundle, $recovery, $boot, $uptime, $time, $addresses, $source, tokenWindow: $invalidate_tokens,
       progress: ($progress / " " | {state: .[0], latestRecovery: .[1]}),
       options: ([$options | lines | capture("^(?<key>[^ ]+) (?<value>.*)")] | from_entries),
       decisions: ($decisions / " " | map(. / "=" | {(.[0]): .[1]}) | add // {}),
@@ -3339,7 +3352,7 @@ jq_collect_facts() {
 
 # == plan.sh
 
-# Reads the facts, and prints the restore plan. Its checksum shows later that it has not been damaged or edited.
+# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
 derive_restore_plan() {
   local plan checksum
   plan=$(jq_plan_restore -cS)
@@ -3347,12 +3360,13 @@ derive_restore_plan() {
   jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the effects of the plan in a file, as lines for announce_planned_effects.
+# Prints the effects of the restore plan in the given file, as lines for announce_planned_effects.
 list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
 describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
 
-# Says why the plan holds every node with replicas, unless the operator has asked for that or is about to be asked.
+# Explains why the restore plan blocks promotion in every database node with replicas. It does so only if the operator
+# may not expect that: --no-partition was given in vain, or there is no prompt to ask about a network partition.
 report_reason_to_hold() {
   local file="$1"
   local reason
@@ -3360,7 +3374,7 @@ report_reason_to_hold() {
     [backup]='a backup is restored'
     [requested]='you have asked this recovery to hold promotions'
     [unread]="the check could not read the revision of ${HOST}"
-    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum"
+    [restarted]="etcd on ${HOST} has stopped or restarted since it lost quorum, or was too slow to answer"
     ['leader-seen']="another server was seen with a leader while ${HOST} had none"
   )
   reason=$(jq -r '.promotion.reason | values' "${file}")
@@ -3374,7 +3388,7 @@ report_reason_to_hold() {
 
 # == plan-restore.jq
 
-# Reads the facts, and prints the restore plan without its checksum.
+# Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
 jq_plan_restore() {
   jq '
     # Decides the rule by which phase 3 treats each database node with replicas.
@@ -3382,28 +3396,29 @@ jq_plan_restore() {
     # The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
     # discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
     # partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
-    # exactly like a plain power failure, so only the operator can rule it out. That never overrides evidence.
+    # exactly like a plain power failure, so only the operator can rule it out. Evidence of a missed failover overrides
+    # that answer.
 
     def own: .host as $host | .servers[] | select(.id == $host);
     def other_servers: .host as $host | .servers[] | select(.id != $host);
-    def has_mark($mark): any(.marks[]; . == $mark);
+    def has_flag($flag): any(.marks[]; . == $flag);
     def own_revision: own.revision // .data.fileRevision;
-    def survivors: [other_servers | select(.state == "running" or has_mark("stopped")).id];
+    def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
-    # What is restored. The inventory may name a snapshot, which is used if it is newer than the data here.
+    # Which data is restored. If the inventory names a snapshot that seems newer than the local etcd data, the result is
+    # "freshest": phase 1 then uses whichever of the two proves to be newer.
     def restore_source:
       if .source != "local" then .source
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # The revision at which etcd here lost its leader, or null if it may have missed something before that. A member
-    # which reports that it has no leader has been running since it last had one, because a member that restarts
-    # without quorum serves no clients. Phase 1 stops etcd, so a later check inherits the result, as long as the
-    # revision has not grown.
+    # The revision at which the local etcd lost its leader, or null if it may have missed changes before that. A member
+    # that restarts without quorum does not answer clients, so one that answers "no leader" has been running since it
+    # last had a leader. Phase 1 stops etcd, so a later check reuses the earlier result, unless the revision has grown.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
-      | if .source == "local" and (own | .reportsNoLeader and (has_mark("moved") | not)) then own.revision
+      | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
         elif $earlier != null and (.source == "restored" or (own_revision | . != null and . <= $earlier)) then $earlier
         else null end;
 
@@ -3411,11 +3426,11 @@ jq_plan_restore() {
       (if own.voters == [] then [.servers[].id] else own.voters end) as $voters
       | ($voters - [.host, (.servers[] | select(.state == "running").id)] | length) * 2 > ($voters | length);
 
-    # A request to hold lasts for the whole recovery, once that has begun.
+    # Once a recovery has begun with --hold-promotions, later attempts at phase 1 keep that option.
     def is_hold_requested:
       .options["--hold-promotions"] or (.earlier.wasHoldRequested and .progress.state != "none");
 
-    # Why the data may have missed a failover, or null.
+    # The reason why the restored etcd data may have missed a Patroni failover, or null if there is none.
     def reason_to_hold:
       leaderless_revision as $revision
       | if restore_source | IN("backup", "freshest") then "backup"
@@ -3426,8 +3441,9 @@ jq_plan_restore() {
         elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
         else null end;
 
-    # A client host counts as lost without fencing, because Patroni demotes a primary with replicas when it loses
-    # contact with etcd. One that answers, although its Control Plane does not, may have rebooted: it is in no list.
+    # The promotion rule, with the hosts that are known to be running or lost. A client host that does not answer counts
+    # as lost without fencing, because Patroni demotes a primary with replicas when it loses etcd. A client host whose
+    # machine answers while its Control Plane does not may have rebooted, so it counts as neither running nor lost.
     def promotion:
       reason_to_hold as $reason
       | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
@@ -3436,7 +3452,7 @@ jq_plan_restore() {
           lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
     # The part of a restore plan that depends on what happens to the Swarm.
 
-    def restarts_instances: .orchestrator.action | IN("revive", "replace");
+    def restarts_instances: .orchestrator.action | IN("force", "replace");
     def keeps_instances_running: .orchestrator.action == "keep";
     def client_restart_kind: "restarts-in-phase-4";
 
@@ -3444,14 +3460,14 @@ jq_plan_restore() {
       .orchestrator.action as $action
       | {"stage-data": (.source != "restored"),
         "keep-swarm": ($action == "keep"),
-        "revive-swarm": ($action == "revive"),
+        "force-new-cluster": ($action == "force"),
         "leave-swarm": ($action == "replace"),
         "create-swarm": ($action | IN("replace", "create"))};
 
     def orchestrator_effects:
       .host as $host | .orchestrator.action as $action
-      | {subject: "Swarm"} + if $action == "revive" then
-          {kind: "is-revived", $host, text: "is revived, which restarts every container on \($host)"},
+      | {subject: "Swarm"} + if $action == "force" then
+          {kind: "is-forced", $host, text: "needs --force-new-cluster, which restarts every container on \($host)"},
           {kind: "restarts-workers", text: "also restarts the containers of any worker that takes over 30 s to reconnect"}
         elif $action == "keep" then {kind: "has-leader", text: "has a leader, so no database container restarts"}
         else {kind: "is-created", $host,
@@ -3459,8 +3475,8 @@ jq_plan_restore() {
 
     def irreversible_orchestrator_effects:
       select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
-    # Lists what a plan does to the data, each host and each database node. An effect has a subject, a
-    # kind, and the fields of that kind.
+    # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
+    # (what it affects), a kind, and further fields that depend on the kind.
     # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
     # applies the same rule, and jq_decide_hold later chooses the instance to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
@@ -3468,7 +3484,7 @@ jq_plan_restore() {
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
     def unique_names: unique_by(natural_key);
 
-    # Reads a node, and prints an effect.
+    # Reads a database node, and prints what the restore will do to it, as an effect for the restore plan.
     def forecast_node($facts; $promotion; $running; $destroyed):
       . as {$scope, $leader, $isPaused} | .instances
       | map(.host) as $hosts | ($hosts - $running) as $down | ($hosts - $down) as $up | ($down - $destroyed) as $awaited
@@ -3518,7 +3534,7 @@ jq_plan_restore() {
         age_effect, node_effects($promotion; $destroyed), orchestrator_effects,
         (.clients[].id as $id | {subject: $id, kind: (if IN($id; $destroyed[]) then "client-is-lost"
           else client_restart_kind end)});
-    # Words each effect of a restore plan for the operator. Nothing is decided from these sentences.
+    # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
     def names: join(", ");
     def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
     def describe_promotion($condition):
@@ -3559,21 +3575,22 @@ jq_plan_restore() {
     # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
     def servers_to_fence:
       .host as $host
-      | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_mark("stopped") | not);
-      [.servers[] | select(has_mark("moving") or is_unaccounted_for).id]
+      | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_flag("stopped") | not);
+      [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
       + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-    # An old auth token may still be in use wherever an instance or a client host has kept running.
+    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or client host that kept running may have one.
     def must_invalidate_tokens:
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # Phase 3 may already have trusted primaries that are now in doubt.
+    # An earlier attempt at phase 3 may have let the primaries stay. If the promotion rule has changed since, those
+    # primaries may now be outdated, so phase 3 has to run again.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
     def steps($promotion):
-      restore_source as $source | (own | has_mark("moved")) as $has_moved
+      restore_source as $source | (own | has_flag("moved")) as $has_moved
       | {"save-snapshot": ($source | IN("own", "freshest")),
         "take-backup": ($source | IN("backup", "freshest")),
         "repeat-phase-3": must_repeat_phase_3($promotion)}
@@ -3598,22 +3615,22 @@ jq_plan_restore() {
       irreversible: [irreversible_orchestrator_effects,
         {kind: "accepts-writes", text: "the restored cluster accepts writes, which a rollback would lose"},
         (select(any($effects[]; is_promotion)) | {kind: "promotes", text: "promoting a replica"})],
-      # The answer matters only if some node may have replicas.
+      # Ask the operator about a network partition only if some database node may have replicas.
       asksAboutPartition: ($promotion.reason == "partition"
         and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
       facts: .}' "$@"
 }
 
-# ==== 20. Interview ===================================================================================================
+# ==== 20. Questions for the operator ==================================================================================
 # On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
 # option, so the scripts behave exactly as if that option had been typed. Each run asks again.
 
-# == format-consequences.jq
+# == format-effects.jq
 
-# Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
-# a node, the kind of effect, and its description. If there are more than 14 rows, the rows with the same consequence are merged,
-# unless $all is true.
-jq_format_consequences() {
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
+# or a database node), the kind of effect, and its description. If there are more than 14 rows, those with the same
+# description are merged, unless $all is true.
+jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
     def abridge: if length == 1 then first
@@ -3629,11 +3646,11 @@ jq_format_consequences() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
-# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
-# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
+# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
+# functions only choose from the inventory. The preflight checks then verify the choice.
 
-# Sets HOST, and the values that a script in its folder would have.
+# Sets HOST to the inventory host that this machine is, and sets that host's addresses, paths and service name.
 # shellcheck disable=SC2034  # no script reads all of these
 select_local_host() {
   local server
@@ -3650,7 +3667,7 @@ select_local_host() {
   done
 }
 
-# Prints the host that this machine is. It runs in a subshell, so that the script's own addresses stay as they are.
+# Prints this machine's host ID. Runs in a subshell, because load_new_addresses would change the caller's variables.
 find_local_host() (
   require_commands getent ip
   load_new_addresses "${DATA_DIR_OF[@]}"
@@ -3659,7 +3676,7 @@ find_local_host() (
   echo "${HOST}"
 )
 
-# The backup scripts run on any server, and ask its own etcd and API.
+# Sets up a backup script, which can run on any server, to use that server's own etcd and API. Exits on a client host.
 select_local_server() {
   select_local_host
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
@@ -3682,6 +3699,7 @@ require_possible_recovery_host() {
   fi
 }
 
+# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -3717,7 +3735,7 @@ print_host_if_serving() {
 
 # == swarm/docker.sh
 
-# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
+# Succeeds if a Swarm service, network, secret or config exists. Always fails on a worker, or without a Swarm leader.
 has_swarm_object() {
   local kind="$1" name="$2"
   is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
@@ -3761,8 +3779,8 @@ has_tag() {
 
 # == quorum.sh
 
-# Exits if a client host's API is up, which takes an etcd with a leader. An out-of-date bundle may list today's servers
-# as client hosts, and would otherwise take their healthy cluster for a lost one.
+# Exits if a client host's API is up, because that needs an etcd cluster with a leader. An outdated bundle may list the
+# current servers as client hosts, and would otherwise mistake their healthy cluster for a lost one.
 require_no_serving_client() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
@@ -3851,8 +3869,8 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # A large snapshot that is about to be extracted is skipped here, so that it is not read twice:
-  # extract_snapshot verifies it before anything is stopped.
+  # With --apply, a large snapshot is not verified here, to avoid reading it twice: extract_snapshot verifies it before
+  # anything is stopped. --skip-snapshot skips a large snapshot too.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -3879,7 +3897,7 @@ open_backup() {
   fi
   ca=$(jq -r .ca "${directory}/manifest.json")
   if [[ -z "${ca}" ]]; then
-    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+    die 78 "${file} is not a Control Plane backup: it contains no join token" "use a backup of ${CLUSTER}"
   fi
 }
 
@@ -3901,8 +3919,9 @@ get_backup_format() {
   esac
 }
 
-# Requires that the key that --identity names is not empty.
-# Copies it into memory, because a pipe can be read only once.
+# Exits unless the age private key from --identity, if that is given, has any content.
+# Copies the key to the scratch directory, which is in memory, because it may come from a pipe that can be read only
+# once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -3977,7 +3996,7 @@ use_archive_files() { ARCHIVE_DIR="$1"; }
 # Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
 # read the migrated data.
 
-# Prints a number that orders minor releases, or 0 for a development build.
+# Converts a version to MAJOR * 1000 + MINOR, so that releases can be compared. Prints 0 for a development build.
 get_release_number() {
   local version="$1"
   if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
@@ -3987,8 +4006,8 @@ get_release_number() {
   fi
 }
 
-# Refuses a Control Plane of an older release than the one that wrote the data, and one of a newer release unless the
-# operator allows the upgrade. A development build has no release to compare, and gets a warning.
+# Exits if the Control Plane is of an older release than the one that wrote the data, or of a newer one without
+# --allow-upgrade. A development build has no release number to compare, so it only causes a warning.
 require_compatible_version() {
   local subject="$1" actual="$2" origin="$3" expected="$4"
   local actual_number expected_number
@@ -4000,7 +4019,7 @@ require_compatible_version() {
     warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
   elif ((actual_number > expected_number)); then
     require_upgrade_allowed "${expected}" \
-      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+      "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data irreversibly"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
       "change the Control Plane version to ${expected}, then run this script again"
@@ -4014,11 +4033,12 @@ require_upgrade_allowed() {
     warn "${problem}"
     return
   fi
-  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, also if the cluster has been upgraded'; fi
+  if is_rehearsing_as_new_machine; then alternative='Take a new backup first, even if the cluster has been upgraded'; fi
   die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
 }
 
-# An image with the tag "latest" is whichever release is the newest on the day of the restore.
+# Exits if the image tag is "latest" and --allow-upgrade is missing, because that may be newer than the backup's
+# release.
 require_pinned_version() {
   local subject="$1" tag="$2"
   local expected number
@@ -4026,7 +4046,7 @@ require_pinned_version() {
   number=$(get_release_number "${expected}")
   if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
   require_upgrade_allowed "${expected}" \
-    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data for good"
+    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data irreversibly"
 }
 
 require_version_of_backup() {
@@ -4039,7 +4059,7 @@ require_version_of_backup() {
 # ==== 8. Swarm ========================================================================================================
 
 # == images.sh
-# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
 
 has_image() {
   local image="$1"
@@ -4084,7 +4104,7 @@ require_deployable_stack() {
     die 78 "the stack file has no service ${STACK_SERVICE}" "${fix}"
   fi
 
-  paths=$(list_stack_files "${stack}")
+  paths=$(list_files_needed_by_stack "${stack}")
   while IFS= read -r path; do
     if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
   done <<<"${paths}"
@@ -4096,7 +4116,7 @@ require_deployable_stack() {
   require_stack_image "${stack}"
 }
 
-# Docker can check a stack file since release 23, but only if the files that it names are installed.
+# Exits if Docker rejects the stack file. Skipped before Docker 23, or if a file that it refers to is not installed yet.
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
@@ -4111,8 +4131,8 @@ require_valid_stack_syntax() {
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
-# Swarm lacks them.
+# Exits if the stack file uses an external secret, config or network that does not exist. Those are stored in the Swarm,
+# so a new Swarm lacks them.
 require_stack_external_resources() {
   local stack="$1"
   local objects kind name
@@ -4140,7 +4160,7 @@ require_mount_sources() {
     elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
       continue
     elif [[ -e "${path}" ]]; then
-      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup contains"
     else
       require_file "${path}" "${SERVICE}"
     fi
@@ -4221,7 +4241,7 @@ resolve_stack_paths() {
 }
 
 # Prints the files without which "docker stack deploy" fails.
-list_stack_files() {
+list_files_needed_by_stack() {
   local stack="$1"
   get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
 }
@@ -4295,7 +4315,7 @@ find_stack_source() {
   done <<<"${backups}"
 }
 
-# Prints a stack file with the version line that Docker 20.10 needs.
+# Prints a stack file, and adds a `version` line if there is none, because Docker 20.10 requires one.
 add_stack_version() {
   local file="$1"
   cat -- "${file}"
@@ -4306,8 +4326,8 @@ add_stack_version() {
 
 # == backups.sh
 
-# Exits because this host's etcd data cannot be used, and offers the best of the alternatives. `file_revision` is that of
-# its database file, if the file is intact.
+# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
+# is the revision of etcd's database file (member/snap/db), if that file is intact.
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
@@ -4395,20 +4415,20 @@ has_any_file() {
   return 1
 }
 
-# Requires that the data is writable, and has no symlink or mount point in it.
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_movable_etcd_data() {
-  local path obstacles
+  local path blockers
   local -a renamed=(etcd certificates generated.config.json)
-  obstacles=$(
+  blockers=$(
     for path in "${renamed[@]}"; do
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_mounts_blocking_rename
   )
-  if [[ -n "${obstacles}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
       'replace it with a real directory or file holding the same data'
   fi
   for path in . "${renamed[@]}"; do
@@ -4433,7 +4453,7 @@ get_mounts_blocking_rename() {
   done </proc/self/mountinfo
 }
 
-# Requires room in the data directory for that many copies of a file or directory, plus 128 MiB for etcd's log.
+# Exits unless the data directory has room for `copies` copies of `path`, plus 128 MiB for etcd's write-ahead log.
 require_free_space() {
   local path="$1" copies="$2"
   local size needed directory available
@@ -4458,16 +4478,16 @@ has_generated_config() {
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
-# a variable would miss the changes of subshells.
+# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
+# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # == failures.sh
@@ -4531,8 +4551,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -4571,8 +4591,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -4615,18 +4635,18 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
+# Runs openssl and prints its output. An invalid or missing certificate or key is not a failure: its error is printed.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
 }
 
-# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+# Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
 has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-# The names of the damaged files are discarded, because a word in them could be taken for an error message.
+# Discards sha256sum's list of file names, because the caller could mistake a word in a name for an error message.
 verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
@@ -4661,7 +4681,7 @@ measure_file_system() {
 }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already started it. The process
 # is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
@@ -4688,8 +4708,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
-# is asking, so that the script gives up its lock.
+# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
+# prompting process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -4749,8 +4769,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -4763,7 +4783,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -4775,8 +4795,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -4787,8 +4807,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -4797,8 +4817,9 @@ is_name_unknown() {
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
-# Requires that the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
-# long it waits for a lost name server, so it could not start. The first lookup lets a cache or a stub resolver notice the loss.
+# Exits unless name lookups are fast with this machine's resolver settings. The resolver waits 5 s for a dead name
+# server, and the Control Plane times out after the same 5 s, so it could not start. Only the second lookup is timed,
+# because the first lets a DNS cache or stub resolver notice the dead server.
 require_quick_name_lookup() {
   local address="$1"
   local status=0 timed_out=124
@@ -4854,8 +4875,8 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -4869,8 +4890,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4888,8 +4909,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4918,8 +4939,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -4931,8 +4952,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5084,7 +5106,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -5127,7 +5149,7 @@ freeze_process_tree() {
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
   local question status=0
-  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -5140,9 +5162,9 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
-require_no_open_question() {
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi
@@ -5167,7 +5189,7 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # A key file begins with comments, and a pasted join command with a sentence.
+    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
@@ -5185,7 +5207,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -5202,12 +5224,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5220,13 +5242,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -5256,11 +5279,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5404,7 +5427,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -5412,7 +5435,7 @@ require_commands() {
   done
 }
 
-# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
+# Exits unless etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
   local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
@@ -5427,7 +5450,7 @@ require_etcd_tools() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -5454,7 +5477,7 @@ require_base_tools() {
 
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Requires that GNU tar 1.29 or later is installed.
+# Exits unless GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar
@@ -5465,8 +5488,8 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -5480,7 +5503,7 @@ require_no_busybox() {
   fi
 }
 
-# ---- runtime: that of the other scripts, without the parts that make changes
+# ---- runtime: the read-only version, for check.sh
 
 main() {
   begin_run "$@"
@@ -5491,7 +5514,7 @@ main() {
 
 print_title() { if ! is_step_of_another_script; then info "${SCRIPT}"; fi; }
 
-# The check's messages become part of the log of phase 1, if that has started it.
+# If phase 1 has started check.sh, appends the log of check.sh to the log of phase 1.
 end_run() {
   if [[ -n "${PLAN_SCRATCH}" ]]; then cat -- "${LOG_FILE}" >>"${PLAN_SCRATCH}/log"; fi
 }
@@ -5507,11 +5530,11 @@ begin_run() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
-  # shellcheck disable=SC2034  # the check records no events
+  # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
@@ -5520,7 +5543,7 @@ begin_run() {
 
   find_terminal_relay
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -5587,7 +5610,7 @@ lock_and_enter_data_dir() {
   LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
-    require_no_open_question
+    require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -5604,7 +5627,7 @@ umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
-TARGET=''             # the host that the script acts on, unless that is its own
+TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -2,9 +2,9 @@
 # recover.sh: run this host's part of the recovery
 #
 # Cluster acme. Run as root on any host, starting with host-1, the recovery host.
-# It dry-runs this host's next script, shows the consequences, applies it once you confirm, and says where to continue.
-# Each part of the review, such as promotion or row repair, is named before it begins.
-# Its own only change is to save what you decide about lost hosts (etcdctl put plan-recovery/incident), which it logs.
+# It dry-runs this host's next script, shows the effects, applies it once you confirm, and says where to continue.
+# Before each kind of work, such as promotion or row repair, it names the part of the review that covers that work.
+# Its only direct change, which it logs, is to save your decisions about lost hosts (etcdctl put plan-recovery/incident).
 # It runs in strict mode (set -euo pipefail, at the end of this file).
 #
 # On a terminal it needs no options: it asks which hosts are off, what will happen to them, and for a backup and its key.
@@ -30,10 +30,10 @@
 #
 # Restoring quorum:
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
-#   --from FILE   restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data
+#   --from FILE   restore this backup instead of this host's data, losing every change made since; give the path of etcd/ to force the use of this host's data
 #   --identity FILE   the age private key for an encrypted backup
-#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good
-#   --no-partition   confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them
+#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data irreversibly
+#   --no-partition   confirm that the absent servers did not keep running without this host, so nodes with replicas need not wait for them
 #   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --save-plan FILE   save the restore plan instead of applying it, so that it can be approved
@@ -54,24 +54,24 @@
 #
 # Databases:
 #   --remove-running HOST,HOST   drop the instances of these lost hosts even though their old machines are running
-#   --approve ID,ID   take these choices of a repair plan
+#   --approve ID,ID   approve these choices of a repair plan
 #   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
 #   --no-repair   compare rows and report, but change none
 #   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
-#   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
+#   --accept-divergence DB,DB   remove the lost nodes of these databases without first repairing the rows of the surviving nodes
 #   --rebuild DB=NODE,...   dump this node to a file, drop it, and copy it again from the most complete one
-#   --data-lost DB,DB   their data on the recovery host is lost for good: drop its instances, and copy them again
+#   --data-lost DB,DB   the data of these databases on the recovery host is lost: drop those instances, and copy them again
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --cancel-task DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
-#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances. It opens no node
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, without querying their instances; their closed nodes stay closed
 #   --open-node DB=NODE,...   open these new nodes to clients as they are, without completing or verifying them
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node, instead of the one that the script would choose
-#   --accept ID,ID   record that a database is to stay in need of repair or at risk, as the table has shown it with this ID
+#   --accept ID,ID   accept that a database needs repair or is at risk; the table of databases shows the ID
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
@@ -198,7 +198,7 @@ readonly -A OPTION_SYNTAX=(
   ['--promote']='NAME,NAME'
 )
 readonly -a PLAN_FLAGS=('--from' '--allow-upgrade' '--no-partition' '--hold-promotions' '--also' '--retire')
-readonly -a STEPS=( # ROLE TARGET WHEN, in order. A - stands for the recovery host, which skips the steps that name it
+readonly -a STEPS=( # ROLE TARGET WHEN. A TARGET of - is the recovery host. Steps that name that host are skipped
   'prepare - always'
   'restore - always'
   'rewrite - always'
@@ -213,7 +213,7 @@ readonly -a STEPS=( # ROLE TARGET WHEN, in order. A - stands for the recovery ho
   'verify - always'
 )
 
-readonly -A JOB_OF=( # ROLE: its script, whether that runs on the recovery host or on its target, and its flags
+readonly -A JOB_OF=( # for each role: its script, where it runs (recovery host or target host), and its flags
   ['prepare']='HOST/1-prepare.sh recovery-host --fenced --from --identity --allow-upgrade --no-partition --hold-promotions --also --retire --save-plan --plan'
   ['restore']='HOST/2-restore.sh recovery-host --changes'
   ['rewrite']='HOST/3-rewrite.sh recovery-host --changes'
@@ -246,7 +246,7 @@ main() {
   observe_cluster
   if may_be_starting && wait_for_local_control_plane; then observe_cluster; fi
   load_saved_host_decisions
-  if is_status_only; then PLAN_GUIDED='status'; elif is_interactive; then interview; fi
+  if is_status_only; then PLAN_GUIDED='status'; elif is_interactive; then ask_about_incident; fi
   cache_piped_private_key
   require_valid_host_options
   update_lost_host_decisions
@@ -258,7 +258,8 @@ main() {
   report_old_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_partition_options
-  if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 runs them later
+  # Promotions wait for phase 4 if that has to force a new Swarm cluster, or if a saved restore plan is being applied.
+  if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' && -z "${OPTIONS[--plan]:-}" ]]; then run_pending_promotions; fi
   while true; do
     decide
     confirm_changed_decisions
@@ -266,7 +267,8 @@ main() {
   done
 }
 
-# Chooses the recovery host, and fills SCRIPTS with the steps of a recovery on it. A row is SCRIPT ROLE HOST TARGET WHEN FLAG...
+# Chooses the recovery host, and fills SCRIPTS with the scripts of a recovery on that host, in order. A row is SCRIPT
+# ROLE HOST TARGET WHEN FLAG..., where HOST is where the script runs, and TARGET is the host that it acts on.
 choose_scripts() {
   local found='' step role target when path place flags host
   select_recovery_host "${found}"
@@ -307,7 +309,7 @@ require_valid_host_options() {
 warn_of_late_partition_options() {
   if [[ -z "${FINISHED_PHASES}" ]]; then return; fi
   if [[ -n "${OPTIONS['--hold-promotions']:-}" ]] && is_restored_data_current; then
-    warn '--hold-promotions has no effect, because quorum has been restored without it. If an instance returns with newer commits, see Commits that were set aside in no-primary.md'
+    warn '--hold-promotions has no effect, because quorum has been restored without it. If an instance returns with newer commits, see Rows that were set aside in no-primary.md'
   elif [[ -n "${OPTIONS['--no-partition']:-}" && -n "${HELD_SCOPES}" ]] && ! is_restored_data_current; then
     warn '--no-partition has no effect once quorum has been restored. To promote a node without waiting for its absent instances, use --promote'
   fi
@@ -321,8 +323,8 @@ can_reattach() {
 }
 
 # Opens a temporary file as descriptor 8. The scripts that recover.sh starts append their results there, so that it can
-# print one summary at the end. Descriptor 7 is another, for the restore plan that the operator is shown. Both files are
-# unlinked at once, so nothing is left behind.
+# print one summary at the end. Descriptor 7 is a second temporary file, for the restore plan. Both files are unlinked
+# at once, so nothing is left behind.
 open_summary_file() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
@@ -343,7 +345,7 @@ cache_piped_private_key() {
   OPTIONS[--identity]='/dev/fd/9'
 }
 
-# ---- decide: these functions read only variables, so the same observations always lead to the same action.
+# ---- decide: these functions only read variables, so the same observations always lead to the same action.
 
 # This table decides the next step, both for a real run and for --status. Each row names a function in its OBSERVATION
 # column. The rows are tried from the top, and the first row whose function succeeds is chosen. The stages are in the
@@ -351,7 +353,7 @@ cache_piped_private_key() {
 # host, so that each database is updated only once. The next step is one of:
 #   run ROLE...   run this host's next script with one of these roles, if the observation is true of its target host
 #   hand-over     send the operator to another host, for the row of SCRIPTS that the observation has stored in ROW
-#   set-up        give this server its backups and monitoring back, without ending the run
+#   set-up        reinstall this server's backup and monitoring timers, and continue the run
 #   any other     end the run: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                     NEXT STEP
@@ -408,7 +410,7 @@ decide() {
 is_next_step_uncertain() {
   local host
   read -r _ _ host _ <<<"${ROW}"
-  [[ "${IS_RECORD_UNREAD}" == 'yes' ]] && is_one_of "${ACTION}" wait hand-over \
+  [[ "${IS_ETCD_UNREAD}" == 'yes' ]] && is_one_of "${ACTION}" wait hand-over \
     && ! is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" && ! is_listed "${host:-none}" "${OLD_CLUSTER_HOSTS}"
 }
 
@@ -439,6 +441,8 @@ select_script() {
     if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
     if [[ "${host}" == "${HOST}" ]] && ! lacks_removal_confirmation "${role}" "${subject}"; then
       if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
+      # Phase 1 validates a saved restore plan, so it runs even if only a later phase is left.
+      if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then ACTION='run'; fi
       ROW="${row}" POSITION=$((index + 1))
       return
     elif ! is_script_pending "${role}" "${subject}"; then
@@ -463,10 +467,10 @@ is_script_pending() {
         && { is_destroyed "${host}" || is_replacement_machine "${host}" || ! is_back_in_cluster "${host}"; }
       ;;
     client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back_in_cluster "${host}" ;; # clients are down until started
-    client-clear) ! is_back_in_cluster "${host}" && ! is_listed "${host}" "${CLEARED_CLIENTS}" ;;
+    client-clear) ! is_back_in_cluster "${host}" && ! is_listed "${host}" "${CLIENTS_WITHOUT_OLD_DATA}" ;;
     re-add) [[ "${LACKS_INSTANCES}" == 'yes' ]] ;;
-    clients) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
-    verify) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" || "${INCIDENT}" == *' repair:'* ]] ;;
+    clients) ! is_cluster_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
+    verify) ! is_cluster_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" || "${INCIDENT}" == *' repair:'* ]] ;;
     *) ! is_back_in_cluster "${host}" ;;
   esac
 }
@@ -527,7 +531,7 @@ is_unattended() { [[ -n "${OPTIONS[--yes]:-}" ]] && ! is_status_only; }
 # return as voting members. Fails if an option requests work, because that work may not need those servers.
 is_waiting_for_voters() {
   [[ -z "${REQUESTS}${LOST_HOST_ACTION_OF[*]}${OPTIONS[--reattach]:-}" ]] \
-    && [[ -n "${ABSENT_VOTERS}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
+    && [[ -n "${ABSENT_VOTERS}" && "${NEEDS_FORCE_NEW_CLUSTER}:${HAS_CREDENTIALS}" == 'no:yes' ]]
 }
 
 # Succeeds if this host's credentials are damaged, and sets ROW to the script that removes this host from the cluster.
@@ -537,7 +541,7 @@ find_removal_of_this_host() {
   ROW=$(find_script_row "${HOST}" remove)
 }
 
-# Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery by this plan.
+# Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery with this bundle.
 is_healthy_without_recovery() { is_etcd_without_recovery && ! lacks_voter; }
 
 is_etcd_without_recovery() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
@@ -546,6 +550,7 @@ has_no_recovery_to_report() {
   is_status_only && is_healthy_without_recovery && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]
 }
 
+# Succeeds if a server that the API lists is not a voting member.
 lacks_voter() {
   local host
   for host in "${SERVERS[@]}"; do
@@ -571,8 +576,8 @@ needs_quorum_restore() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_etcd_without_recovery
 }
 
-# Succeeds if a host is expected to rejoin with its old disk. `when` is `always` if the compiled plan expects the host's
-# script to run. The operator's decisions and the state of the restored cluster override that expectation.
+# Succeeds if a host is expected to rejoin with its old disk. `when` is `always` if the inventory expects the host's
+# script to be needed. The operator's decisions and the state of the restored cluster override that expectation.
 is_returning_with_disk() {
   local host="$1" when="$2"
   if is_destroyed "${host}" || is_removed "${host}" || is_replacement_machine "${host}"; then return 1; fi
@@ -598,14 +603,14 @@ is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]
 
 can_set_up_joined_server() { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && can_set_up_this_server; }
 
-# The recovery host is set up last, so that its first backup does not delay the recovery.
+# The recovery host gets its backup and monitoring timers last, so that its first backup does not delay the recovery.
 can_set_up_recovery_host() { [[ -z "${ELSEWHERE}" ]] && can_set_up_this_server; }
 
 can_set_up_this_server() { [[ "${IS_SET_UP_TRIED}" == 'no' ]] && is_set_up_left_here; }
 
 is_set_up_left_here() { is_listed "${HOST}" "${SERVERS_TO_SET_UP:-}"; }
 
-# Succeeds if another server still has to be set up, and sets ROW to its script.
+# Succeeds if another server still lacks its backup and monitoring timers, and sets ROW to their install script.
 find_server_to_set_up() {
   local host="${SERVERS_TO_SET_UP%% *}"
   [[ -n "${host}" ]] && ROW="before/install-timer.sh install-timer ${host} ${host}"
@@ -631,9 +636,8 @@ find_next_unreplaced_client() {
 
 # Succeeds if a client host has a quarantined Postgres instance, and sets ROW to that host's promote script, because the
 # instance's WAL can only be checked there.
-# An instance that has to stay quarantined must not block verification forever. So a server sends the operator to that
-# host only after this run has changed something. A client host sends the operator there only once its own instances
-# have rejoined.
+# An instance that has to stay quarantined must not block verification forever. So on a server, this succeeds only after
+# the run has changed something. On a client host, it succeeds only once that host's own instances have rejoined.
 find_quarantined_client() {
   local host
   if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_pending_script_elsewhere; then return 1; fi
@@ -664,8 +668,8 @@ find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked
 needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
 # Succeeds unless a database node is held without a primary. Verification takes minutes and restarts the servers, and
-# could only report that node as broken, so the operator's decision about the node comes first. A database that is not to be
-# verified does not hold up the others.
+# could only report that node as broken, so the operator's decision about the node comes first. Databases in
+# --skip-verification are ignored.
 has_every_primary() {
   local scope
   for scope in ${HELD_SCOPES}; do
@@ -673,7 +677,7 @@ has_every_primary() {
   done
 }
 
-# Succeeds if a database node is held, and no script is left that might give it a primary.
+# Succeeds if a database node's promotion is on hold, and no script is left that might give the node a primary.
 needs_primary() { [[ -n "${HELD_SCOPES}" && -z "${ELSEWHERE}${POSTPONED}" ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
@@ -695,16 +699,19 @@ find_host_to_replace() {
   hosts=$(list_unreplaced_hosts) || abort
   host="${hosts%%$'\n'*}"
   if [[ -z "${host}" ]]; then return 1; fi
-  if is_listed "${host}" "${CLEARED_CLIENTS}"; then role='client-join'; fi
+  if is_listed "${host}" "${CLIENTS_WITHOUT_OLD_DATA}"; then role='client-join'; fi
   ROW=$(find_script_row "${host}" join "${role}") || abort
 }
 
+# Succeeds if a script is still pending on another host, and sets ROW to it. At this point in the table, only scripts of
+# the recovery host can be left.
 find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
 
 has_database_filter() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
 has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
 
+# Adds the unrestored databases and the unreplaced hosts to the summary's "Left to do" line.
 record_remaining_work() {
   local database
   if [[ -z "${ELSEWHERE}" ]]; then
@@ -823,7 +830,8 @@ act() {
   esac
 }
 
-# Ends the run while a database node is held. The promote script has printed the commands that can give it a primary.
+# Ends the run because a database node's promotion is on hold. The promote script has printed the commands that can give
+# it a primary.
 finish_without_primary() {
   local scope script='databases/promote.sh'
   for scope in ${HELD_SCOPES}; do
@@ -844,7 +852,8 @@ run_script_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi # it may have been busy
+  # The API may only have been too busy to answer, so ask it again.
+  if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   # Run the promote script again if its result may now differ. Phase 4 and the reattach script start the promote script
   # themselves, but without the operator's decisions from this run. And client hosts that have just started may have
@@ -887,11 +896,13 @@ run_script() {
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
   if [[ -n "${OPTIONS[--plan]:-}${OPTIONS['--save-plan']:-}" ]] && ! is_restore_phase "${role}"; then
     finish 3 here "A restore plan covers only phases 1 to 4. Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"
+  elif [[ -n "${OPTIONS[--plan]:-}" && "${role} ${NEEDS_FORCE_NEW_CLUSTER}" == 'start yes' ]]; then
+    finish 3 here "The Swarm has lost its leader again, which the saved plan does not cover. Next, here on ${HOST}, run: bash recover.sh" "${script}"
   fi
   if [[ -n "${OPTIONS[--plan]:-}" && "${role}" == 'prepare' ]]; then flags='--plan --fenced --identity'; fi
 
   if ! is_confirmed "${role}"; then
-    mark_summary_position
+    remember_summary_position
     if is_status_only && [[ -z "${OPTIONS[--verbose]:-}" ]]; then
       dry_run_script_quietly "${script}" "${role}" "${flags}" || status=$?
     else
@@ -910,7 +921,7 @@ run_script() {
   if is_restore_phase "${role}" || [[ "${role}" == 'remove' ]]; then save_changed_decisions; fi
   # Compare the size of the log to tell whether the script changed anything: a script with nothing to do logs nothing.
   log_before=$(get_log_size)
-  mark_summary_position
+  remember_summary_position
   start_script "${script}" "${flags}" --apply || status=$?
   if ! is_one_of "${role}" prepare restore rewrite; then
     load_local_etcd_login
@@ -920,7 +931,8 @@ run_script() {
   if ((status != 0)) && ! is_failure_tolerated "${role}" "${status}"; then
     handle_script_failure "${status}" "${script}" "${role}" "${flags}"
   fi
-  if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then load_saved_host_decisions; fi # those of the plan
+  # A saved restore plan has its own decisions about lost hosts, which phase 1 has just stored.
+  if [[ "${role}" == 'prepare' && -n "${OPTIONS[--plan]:-}" ]]; then load_saved_host_decisions; fi
   log_after=$(get_log_size)
   if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
   LAST_APPLIED="${script}"
@@ -961,7 +973,8 @@ list_passed_options() {
   done
 }
 
-# Prints the value of --moved for a script. The scripts in a client host's folder know no other client host.
+# Prints the value of --moved for a script. A client host's own scripts do not know the other client hosts, so those
+# hosts' addresses are left out.
 list_moves_for_script() {
   local script="$1" moves="${OPTIONS[--moved]:-}"
   local move
@@ -971,17 +984,17 @@ list_moves_for_script() {
   done | paste -sd ,
 }
 
-mark_summary_position() { SUMMARY_START=$(wc -l </dev/fd/8); }
+remember_summary_position() { SUMMARY_START=$(wc -l </dev/fd/8); }
 
-# Prints the entries of one kind, such as "Consequence", that the script that ran last has added to the summary file.
+# Prints the entries of one kind, such as "Effect", that the most recent script has added to the summary file.
 read_summary() {
   local kind="$1"
   sed -n "$((SUMMARY_START + 1)),\$s/^${kind}: //p" /dev/fd/8
 }
 
 # Succeeds if a script's failure should not stop the recovery. That is the case if the promote script has to leave a
-# node without a primary, because a later step may bring back the instance that the node is waiting for. It is
-# also the case if a new server cannot be set up: see set_up_this_server.
+# node without a primary, because a later step may bring back the instance that the node is waiting for. It is also the
+# case if a new server's timers cannot be installed: see set_up_this_server.
 is_failure_tolerated() {
   local role="$1" status="$2"
   if has_requested_flag --confirm; then return 1; fi
@@ -1071,7 +1084,7 @@ is_confirmed() {
   [[ -n "${OPTIONS[--yes]:-}" ]] || { [[ -n "${LAST_APPLIED}" ]] && is_restore_phase "${role}"; }
 }
 
-# Shows the consequences that the script's dry run has reported, and returns once the script may be applied. Exits if
+# Shows the effects that the script's dry run has reported, and returns once the script may be applied. Exits if
 # the operator declines.
 confirm_script() {
   local script="$1" role="$2"
@@ -1079,15 +1092,15 @@ confirm_script() {
   if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'yes' ]]; then finish_with_saved_plan; fi
   if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  # Ask about a removal or a promotion only if it has consequences that the operator has not confirmed yet. Each lost
-  # host has its own removal script, but the prompt of the first script has already named all lost hosts. The promote
-  # script reports no consequence if it only cleans up after a promotion on another host.
-  if ! is_one_of "${role}" remove promote || has_new_consequences "${role}"; then
+  # Ask about a removal or a promotion only if it has effects that the operator has not confirmed yet. Each lost host
+  # has its own removal script, but the prompt of the first script has already named all lost hosts. The promote script
+  # reports no effect if it only cleans up after a promotion on another host.
+  if ! is_one_of "${role}" remove promote || has_unconfirmed_effects "${role}"; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
-    show_consequences false
+    show_effects false
     if ! is_safe_without_prompt "${role}"; then ask_to_apply "${script}" "${role}"; fi
   fi
-  read_summary Consequence | cut -d ' ' -f 1,2 | sed 's/^/Confirmed: /' >&8
+  read_summary Effect | cut -d ' ' -f 1,2 | sed 's/^/Confirmed: /' >&8
   add_to_summary "Confirmed script: ${script##*/}"
 }
 
@@ -1097,30 +1110,30 @@ is_safe_without_prompt() {
   local role="$1"
   local irreversible kinds
   irreversible=$(read_summary Irreversible) || abort
-  kinds=$(read_summary Consequence | cut -d ' ' -f 2) || abort
+  kinds=$(read_summary Effect | cut -d ' ' -f 2) || abort
   [[ -z "${irreversible}" ]] \
     && { is_one_of "${role}" clients install-timer || [[ "${role} ${kinds}" == 'verify verified' ]]; }
 }
 
-has_new_consequences() {
+has_unconfirmed_effects() {
   local role="$1"
-  local consequences consequence
-  consequences=$(read_summary Consequence | cut -d ' ' -f 1,2) || abort
+  local effects effect
+  effects=$(read_summary Effect | cut -d ' ' -f 1,2) || abort
   if [[ "${role}" == 'promote' ]]; then
-    [[ -n "${consequences}" ]]
+    [[ -n "${effects}" ]]
     return
   fi
-  while IFS= read -r consequence; do
-    if ! has_match -xF -- "Confirmed: ${consequence}" /dev/fd/8; then return 0; fi
-  done <<<"${consequences}"
+  while IFS= read -r effect; do
+    if ! has_match -xF -- "Confirmed: ${effect}" /dev/fd/8; then return 0; fi
+  done <<<"${effects}"
   return 1
 }
 
-show_consequences() {
+show_effects() {
   local all="$1"
   local irreversible
   printf '\nWhat happens:\n'
-  read_summary Consequence | jq_format_consequences -Rnr --argjson all "${all}"
+  read_summary Effect | jq_format_effects -Rnr --argjson all "${all}"
   irreversible=$(read_summary Irreversible | tail -n 1)
   if [[ -n "${irreversible}" ]]; then printf '\nCannot be undone: %s\n' "${irreversible}"; else echo; fi
 } >&3
@@ -1139,7 +1152,7 @@ ask_to_apply() {
     elif [[ "${typed}" == 'show' ]]; then
       read_summary Detail >&3
       if [[ "${role}" == 'prepare' ]]; then show_changes_of_phases_2_to_4; fi
-      show_consequences true
+      show_effects true
     elif is_answer_no "${typed}"; then
       break
     elif [[ -n "${hosts}" ]]; then
@@ -1168,7 +1181,7 @@ get_confirmation_question() {
   esac
 }
 
-# These phases cannot be dry-run until phase 1 has finished, so each lists all the changes that it can make.
+# Prints every change that phases 2 to 4 could make. A dry run would be more precise, but needs phase 1 to be done.
 show_changes_of_phases_2_to_4() {
   local row script role
   echo 'Phases 2 to 4 follow without a pause:'
@@ -1179,9 +1192,10 @@ show_changes_of_phases_2_to_4() {
   echo '  If a database node is held, databases/promote.sh then promotes its most advanced instance.'
 } >&3
 
-# ---- restore plan: these functions show the plan for phases 1 to 4, and hand exactly that plan to phase 1.
+# ---- restore plan: these functions show the restore plan to the operator, and pass exactly that plan to phase 1.
 
-# A saved plan has every decision, so no option may add to them.
+# Exits unless --save-plan and --plan are used on the recovery host, and without conflicting options. A saved restore
+# plan already contains every decision, so no option may change one.
 require_valid_plan_options() {
   local given
   if [[ -z "${OPTIONS['--save-plan']:-}${OPTIONS[--plan]:-}" ]]; then return 0; fi
@@ -1190,15 +1204,16 @@ require_valid_plan_options() {
   elif is_status_only || [[ -n "${OPTIONS['--save-plan']:-}" && -n "${OPTIONS[--plan]:-}${OPTIONS[--yes]:-}" ]]; then
     die 64 '--save-plan does not go with --plan or --yes, and neither goes with --status' 'leave one of them out'
   fi
-  require_place_for_plan
+  require_writable_plan_file
   given=$(list_given_options "${PLAN_FLAGS[@]}" --replace --return --reattach --promote)
   if [[ -n "${OPTIONS[--plan]:-}" && -n "${given}" ]]; then
     die 64 "${given%%$'\n'*} cannot change a saved plan" 'leave it out, or save a new plan with it'
   fi
 }
 
-# Prints the option by which phase 1 gets its plan, one word per line. Its dry run saves a new plan for the operator to
-# see, and --apply gets that one back. An unattended run has no dry run, so phase 1 then makes a plan and applies it.
+# Prints the option that tells phase 1 where its restore plan is, one word per line. The dry run saves a new plan to
+# descriptor 7 for the operator to confirm, and --apply reads that same plan back. An unattended run has no dry run and
+# gets neither option, so phase 1 makes a plan and applies it at once.
 list_plan_options() {
   local mode="$1"
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then
@@ -1210,7 +1225,8 @@ list_plan_options() {
   fi
 }
 
-# Asks the questions that the dry run of phase 1 has left open, and puts the plan's effects on the screen.
+# After the dry run of phase 1, asks the operator about fencing and a network partition where necessary. Then adds the
+# restore plan's effects to the summary file, from which the confirmation prompt shows them.
 present_restore_plan() {
   local plan="${OPTIONS[--plan]:-/dev/fd/7}" effects irreversible
   if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then ask_about_fencing; fi
@@ -1218,14 +1234,14 @@ present_restore_plan() {
     ask_about_partition
     add_answer_to_plan
   fi
-  effects=$(list_restore_effects "${plan}" | sed 's/^/Consequence: /')
+  effects=$(list_restore_effects "${plan}" | sed 's/^/Effect: /')
   irreversible=$(describe_irreversible_restore_effects "${plan}")
   add_to_summary "${effects}"
   add_to_summary "Irreversible: ${irreversible}"
   IS_PLAN_SHOWN='yes'
 }
 
-# Derives the plan again from the same facts and the operator's answer. Nothing is observed again.
+# Updates the restore plan with the operator's answer about a network partition, without observing the cluster again.
 add_answer_to_plan() {
   local flag='--hold-promotions' plan
   if [[ -n "${OPTIONS['--no-partition']:-}" ]]; then flag='--no-partition'; fi
@@ -1236,7 +1252,7 @@ add_answer_to_plan() {
 finish_with_saved_plan() {
   local fenced given command
   local -a words=(--yes --plan "${OPTIONS['--save-plan']}")
-  show_consequences true
+  show_effects true
   (umask 077 && save_restore_plan /dev/fd/7)
   fenced=$(jq -r '.fence | join(",")' /dev/fd/7)
   if [[ -n "${fenced}" ]]; then words+=(--fenced "${fenced}"); fi
@@ -1249,12 +1265,12 @@ finish_with_saved_plan() {
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
-# Sets FINISHED_PHASES to the roles of the scripts that are known to be done, and so need no dry run, because the
-# cluster that they restored is up.
+# Sets FINISHED_PHASES to the roles of the phases that have finished, if the restored cluster is up. They need no dry
+# run.
 # Sets --quorum-intact if a host is being replaced in a cluster that has kept its quorum.
-# Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
+# Sets NEEDS_FORCE_NEW_CLUSTER if the Swarm has lost its leader since phase 4.
 observe_this_host() {
-  FINISHED_PHASES='' NEEDS_REVIVAL='no'
+  FINISHED_PHASES='' NEEDS_FORCE_NEW_CLUSTER='no'
   observe_unfinished_join
   if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
   RUN_DIR=$(locate_recovery_directory select_latest_recovery_dir)
@@ -1265,8 +1281,8 @@ observe_this_host() {
   RUN_DIR=$(locate_recovery_directory select_current_recovery_dir)
   if is_recovery_in_state started finished && is_cluster_up; then
     FINISHED_PHASES='prepare restore rewrite'
-    if needs_swarm_force_new_cluster; then NEEDS_REVIVAL='yes'; fi
-    if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_phase_4; then FINISHED_PHASES+=' start'; fi
+    if needs_force_new_cluster; then NEEDS_FORCE_NEW_CLUSTER='yes'; fi
+    if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' ]] && has_finished_phase_4; then FINISHED_PHASES+=' start'; fi
     if has_finished_job "${RUN_DIR}" clients; then FINISHED_PHASES+=' clients'; fi
   fi
 }
@@ -1294,6 +1310,7 @@ locate_recovery_directory() (
   echo "${PWD}/${RUN_DIR}"
 )
 
+# Succeeds if this run may be replacing, retiring or reattaching a host in a cluster that never lost quorum.
 may_have_kept_quorum() {
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
   if is_recovery_in_state quorum-intact; then return 0; fi
@@ -1313,36 +1330,36 @@ load_local_etcd_login() {
 #   DOWN_HOSTS         the registered hosts whose state in the API is unreachable or unknown
 #   JOINED_HOSTS       the servers that are voting members
 #   ABSENT_VOTERS      the voting members that are down and only need to be started; used only in interactive runs
-#   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
+#   CLIENTS_WITHOUT_OLD_DATA  the removed client hosts whose new machines are ready to join
 #   WAITING_CLIENTS    the client hosts with a quarantined instance
 #   RETIRED_HOSTS      the hosts that no machine will replace
 #   SERVERS_TO_SET_UP  the new servers that lack the backups and monitoring that the old ones had
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no: whether this machine has intact credentials
 #   CREDENTIAL_DAMAGE  what is wrong with its credentials, if it has damaged ones
-#   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has work
+#   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has database instances to add back
 #   HELD_SCOPES        the database nodes whose promotion is blocked by a hold
 #   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
-#   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery by this plan
+#   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery with this bundle
 #   INCIDENT           how far that recovery has come, as saved in etcd: see get_recovery_status_from_etcd
 #   RECORDS            the recovery's keys in etcd (see read_etcd_database_state); empty on a host that cannot log in
-#   IS_RECORD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
+#   IS_ETCD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
   local summary recovery_id incident set_up
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
-  IS_RECORD_UNREAD='no' SERVERS_TO_SET_UP='' SET_UP_STATE=''
-  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLEARED_CLIENTS=''
+  IS_ETCD_UNREAD='no' SERVERS_TO_SET_UP='' SET_UP_STATE=''
+  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLIENTS_WITHOUT_OLD_DATA=''
   CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
   if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_api_down; then return 0; fi
   IS_API_DOWN='no'
-  read_host_entries || { is_http_or_network_error || abort && return 0; }
+  read_host_records || { is_http_or_network_error || abort && return 0; }
   DOWN_HOSTS=$(awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}")
   JOINED_HOSTS=$(list_joined_hosts)
-  CLEARED_CLIENTS=$(list_clients_ready_to_join)
+  CLIENTS_WITHOUT_OLD_DATA=$(list_clients_ready_to_join)
   if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
   if [[ -n "${ETCDCTL_USER}" && -z "${CREDENTIAL_DAMAGE}" ]] && is_registered "${HOST}"; then
-    RECORDS=$(read_etcd_database_state 2>/dev/null 3>&2) || { has_exit_status 75 || abort && IS_RECORD_UNREAD='yes'; }
+    RECORDS=$(read_etcd_database_state 2>/dev/null 3>&2) || { has_exit_status 75 || abort && IS_ETCD_UNREAD='yes'; }
   fi
   if [[ -n "${RECORDS}" ]]; then
     summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
@@ -1372,9 +1389,18 @@ may_be_starting() {
   ! is_cluster_up || { is_listed "${HOST}" "${JOINED_HOSTS}" && ! is_listening "${API_URL_OF["${HOST}"]}" 0.3; }
 }
 
-# Detects split brain, and sets OLD_CLUSTER_HOSTS.
+# Detects split brain: sets OLD_CLUSTER_HOSTS to the servers that are still running the cluster from before the restore.
 observe_old_cluster() {
-  if [[ "${IS_ANNOUNCED}" == 'yes' ]]; then OLD_CLUSTER_HOSTS=$(list_old_cluster_hosts "${JOINED_HOSTS}" 0.3); fi
+  local found unknown
+  if [[ "${IS_ANNOUNCED}" != 'yes' ]]; then return 0; fi
+  found=$(probe_old_cluster "${JOINED_HOSTS}" 0.3)
+  OLD_CLUSTER_HOSTS=''
+  if [[ -z "${found}" ]]; then return 0; fi
+  OLD_CLUSTER_HOSTS=$(select_servers_in_state serving <<<"${found}")
+  unknown=$(select_servers_in_state unknown <<<"${found}")
+  if [[ -n "${unknown}" ]]; then
+    warn "could not tell whether the old cluster is running on ${unknown// /, }. Run bash recover.sh on those hosts now, or power them off"
+  fi
 }
 
 # Prints the servers that are voting members. If this machine cannot query etcd, for example because it is new, it
@@ -1480,14 +1506,14 @@ update_lost_host_decisions() {
 }
 
 # Deletes the saved decisions about the hosts that are back, and about those that the operator expects to return after
-# all. That needs no confirmation, because waiting for a host loses nothing. It also cannot wait for the next script,
-# which may refuse, or may promote an instance on the strength of the saved decision.
-# A client host may return without any script, so every host looks for hosts that are back. Otherwise the decision
-# would apply again as soon as that host reboots.
+# all. That needs no confirmation, because waiting for a host loses nothing. It must happen before the next script runs,
+# because that script may refuse, or may rely on the old decision and promote an instance without waiting for the host.
+# This runs on every host, because a client host can return without running any script. If its decision stayed saved, it
+# would count as permanently lost again at its next reboot.
 save_withdrawn_decisions() {
   local withdrawn host LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
   if is_status_only; then return 0; fi
-  if [[ -n "${OPTIONS[--return]:-}" && "${IS_RECORD_UNREAD}" == 'yes' ]]; then
+  if [[ -n "${OPTIONS[--return]:-}" && "${IS_ETCD_UNREAD}" == 'yes' ]]; then
     finish 75 stopped 'Could not save --return, because etcd does not answer. Run the same command again.'
   fi
   withdrawn=$(list_withdrawn_decisions)
@@ -1495,7 +1521,7 @@ save_withdrawn_decisions() {
   for host in ${withdrawn}; do
     (forget_lost_host_decision "${host}")
     unset 'LOST_HOST_ACTION_OF[${host}]'
-    info "${host} is no longer given up"
+    info "${host} is no longer to be replaced or retired"
   done
   if [[ "${INCIDENT}" == open* ]]; then
     INCIDENT=$(get_recovery_status_from_etcd) || die_timed_out 'could not read the saved decisions' 'run recover.sh again'
@@ -1524,13 +1550,13 @@ list_hosts_by_decision() {
 # Prints the --retire and --replace options that confirm the removal of every host that the operator has declared
 # permanently lost, and that the cluster still lists.
 get_removal_options() (
-  local host fate hosts
+  local host decision hosts
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
     if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'LOST_HOST_ACTION_OF[${host}]'; fi
   done
-  for fate in retire replace; do
-    hosts=$(list_hosts_by_decision "${fate}")
-    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
+  for decision in retire replace; do
+    hosts=$(list_hosts_by_decision "${decision}")
+    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${decision}" "${hosts}"; fi
   done
 )
 
@@ -1542,14 +1568,14 @@ confirm_changed_decisions() {
   read -r _ role _ <<<"${ROW}"
   if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]] || ! has_unsaved_decisions; then return; fi
   saved=$(get_saved_host_decisions)
-  mark_summary_position
+  remember_summary_position
   for host in "${HOSTS[@]}"; do
     if ! is_host_still_missing "${host}"; then
       continue
     elif [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then
-      add_to_summary "Consequence: ${host} given-up is no longer waited for. Removing it is a later decision"
+      add_to_summary "Effect: ${host} given-up is no longer waited for. Removing it is a later decision"
     elif is_listed "${host}" "${saved//=/ }"; then
-      add_to_summary "Consequence: ${host} expected is expected to return after all"
+      add_to_summary "Effect: ${host} expected is expected to return after all"
     fi
   done
   if ! is_confirmed decision; then confirm_script 'The decision' decision; fi
@@ -1561,7 +1587,7 @@ confirm_changed_decisions() {
 has_unsaved_decisions() {
   local saved current
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || is_status_only; then return 1; fi
-  [[ "${INCIDENT}" == open* ]] || is_restoring || return
+  [[ "${INCIDENT}" == open* ]] || is_restoring_etcd || return
   saved=$(get_saved_host_decisions) || abort
   current=$(get_current_host_decisions) || abort
   [[ "${saved}" != "${current}" ]]
@@ -1595,7 +1621,7 @@ will_ask_about_hosts() {
 
 # Asks the operator about the lost hosts, and sets the options that correspond to the answers. Further questions may
 # follow after the dry run of phase 1.
-interview() {
+ask_about_incident() {
   local host lost reattachable=''
   PLAN_GUIDED='interview'
   if ! will_ask_about_hosts; then return; fi
@@ -1665,7 +1691,7 @@ ask_for_backup() {
   fi
 }
 
-# Has the operator confirm that the servers which do not answer are fenced.
+# Asks the operator to confirm that the servers which do not answer are fenced: powered off or isolated.
 ask_about_fencing() {
   local servers
   servers=$(read_summary Request | sed -n 's/^--fenced //p')
@@ -1677,7 +1703,8 @@ ask_about_fencing() {
 
 # ---- set-up: these functions give a new server the backups and monitoring that the old one had.
 
-# Sets SERVERS_TO_SET_UP to the servers in the cluster that lack them, and SET_UP_STATE to this host's own record.
+# Sets SERVERS_TO_SET_UP to the servers that lack their backup and monitoring timers, and SET_UP_STATE to what etcd says
+# about this host's timers. The argument has HOST=STATE for each server.
 observe_set_up() {
   local states="$1"
   local entry host
@@ -1705,7 +1732,8 @@ set_up_this_server() {
   fi
 }
 
-# Nothing shows whether the server that this machine has replaced took its backups through cron, or took none.
+# Reminds the operator to set up backups on a replacement machine. If etcd has no record of timers for this server, the
+# old machine may have used cron or taken no backups, so recover.sh does not install timers by itself.
 remind_of_unknown_set_up() {
   if [[ -z "${RECORDS}" || -n "${SET_UP_STATE}" ]] || has_backup_timer; then return 0; fi
   if has_any_file "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/*-*/{joining,new-machine}; then
@@ -1733,7 +1761,7 @@ continue_on_other_host() {
     status=75
     info "The recovery is led by ${host}, which has not brought the cluster back yet, or cannot be reached from here"
   elif [[ "${role}" == 'remove' ]] && is_replacement_machine "${subject}"; then
-    info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
+    info "${DATA_DIR_OF["${HOST}"]} contains no credentials. If its disk is only unmounted, mount it and run recover.sh again."
     info "If this is a new machine, remove the old ${HOST} with the command below, which then prints the command to run here."
     options=" --replace ${HOST}"
   elif [[ "${role}" == 'promote' ]]; then
@@ -1759,7 +1787,7 @@ continue_on_other_host() {
   finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: bash recover.sh${options}" "${script}" "${host}"
 }
 
-# Prints the path of the next script, with --target if it acts on another host than its own.
+# Prints the path of the next script, with --target if the script runs on one host but acts on another.
 describe_script() {
   local script="$1"
   local path host target
@@ -1848,10 +1876,10 @@ record_completed_step() {
   local role="$1" subject="$2"
   local achievement
   case "${role}" in
-    prepare | restore | rewrite | install-timer) return ;; # set_up_this_server reports the last one
+    prepare | restore | rewrite | install-timer) return ;; # set_up_this_server reports install-timer
     start)
       achievement='restored quorum'
-      if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then achievement='revived the Swarm'; fi
+      if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then achievement='forced a new Swarm cluster'; fi
       ;;
     remove)
       achievement="removed ${subject}"
@@ -1936,7 +1964,7 @@ suggest_fix_for_repeated_failure() {
     reattach | client-swarm)
       remedy="${restart}. The last resort, which drops its database nodes, is to power it off and replace it (see replacing-hosts.md)"
       ;;
-    join | client-clear) remedy="${restart}, or use another machine. To go on without one, see retiring-a-host.md" ;;
+    join | client-clear) remedy="${restart}, or use another machine. To go on without one, see replacing-hosts.md" ;;
     remove | re-add) remedy='see Stuck tasks in replacing-hosts.md' ;;
     promote) remedy='choose the primary yourself (see no-primary.md)' ;;
     *) remedy='look the message up in errors.md' ;;
@@ -1978,11 +2006,12 @@ finish_interrupted() {
   finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
 }
 
+# Ends the run: prints the summary and the final message (and JSON, with --json), and exits.
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local undecided left moved statuses repairs='{}'
   undecided=$(get_databases_awaiting_decision "${INCIDENT:-}")
-  # The next step may be on another host, but the decision is still left to do on this one.
+  # Exit with 3 while a database awaits the operator's decision here, even if the next step is on another host.
   if [[ -n "${undecided}" && "${status} ${HOST}" == "0 ${RECOVERY_HOST}" ]]; then
     status=3
     LEFT+=("your decision on ${undecided}")
@@ -2040,7 +2069,7 @@ join_lines() { paste -sd ';' | sed 's/;/; /g'; }
 # again after phase 4, because all phases then have to run again.
 list_finished_phases() {
   local role phase=0
-  if ! is_restoring; then return 0; fi
+  if ! is_restoring_etcd; then return 0; fi
   for role in prepare restore rewrite; do
     if has_finished_job "${RUN_DIR}" "${role}"; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
   done
@@ -2052,13 +2081,13 @@ list_finished_tasks() {
   for host in "${HOSTS[@]}"; do
     if is_removed "${host}"; then echo "${host} is removed"; fi
   done
-  if is_verified "${INCIDENT}"; then echo 'the cluster is verified'; fi
+  if is_cluster_verified "${INCIDENT}"; then echo 'the cluster is verified'; fi
 }
 
 list_unfinished_tasks() {
   local host row when awaited scope undecided saved
   saved=$(get_saved_host_decisions)
-  if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then echo 'reviving the Swarm'; fi
+  if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'yes' ]]; then echo 'forcing a new Swarm cluster'; fi
   for host in ${REGISTERED_HOSTS}; do
     row=$(find_script_row "${host}" remove)
     read -r _ _ _ _ when _ <<<"${row}"
@@ -2098,7 +2127,7 @@ dry_run_script_quietly() {
   fi
   verdict=$(read_summary Databases) || abort
   if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* || "${HAS_CREDENTIALS}" == 'no' ]]; then
-    label='Found' # for --status, a refusal, a database problem or a waiting new machine is a result, not an error
+    label='Found' # --status reports a refusal, a database problem or a new machine as a finding, not an error
   fi
   if ! is_one_of "${status}" 0 3; then REMEDY=$(read_summary Remedy | sed -n '$s/this script/recover.sh/g; $p') || abort; fi
   if is_one_of "${role}" verify promote; then
@@ -2119,7 +2148,7 @@ can_skip_dry_run() {
   if [[ -n "${OPTIONS[--json]:-}${REQUESTS}" ]]; then return 1; fi
   case "${role}" in
     prepare) is_recovery_in_state begun restored ;;
-    start) is_restoring ;;
+    start) is_restoring_etcd ;;
     reattach | remove | client-restart) [[ "${IS_ANNOUNCED}" == 'yes' ]] && is_script_pending "${role}" "${subject}" ;;
     join | client-clear) is_removed "${HOST}" && is_script_pending "${role}" "${HOST}" ;;
     *) false ;;
@@ -2132,7 +2161,7 @@ can_skip_dry_run() {
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES,
 #   PLAN, PREPARE_SCRIPT, RECOVERY_API, RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
@@ -2247,7 +2276,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -2298,8 +2327,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
-# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
+# its new address is already known, the API's address for it is ignored, because that may still be the old one.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2404,12 +2433,12 @@ print_host_if_at_addresses() {
 
 # Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
 # address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the same node in the orchestrator, a listening etcd, or an initialized API.
+# would lack: the original Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return
@@ -2443,7 +2472,7 @@ list_nat_addresses() {
   done </etc/plan-nat-addresses
 }
 
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
@@ -2465,17 +2494,17 @@ print_nat_advice() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
-# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
-# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
+# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
+# functions only choose from the inventory. The preflight checks then verify the choice.
 
-# Takes the recovery host from --recovery-host, or else from the inventory, or else from the argument.
+# Sets RECOVERY_HOST from --recovery-host, or else to the only one that the inventory allows, or else to the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
   host="${OPTIONS['--recovery-host']:-${host}}"
   if [[ -z "${host}" ]]; then
-    die 64 'this script has to be told the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
   fi
   require_possible_recovery_host "${host}"
   use_recovery_host "${host}"
@@ -2490,6 +2519,7 @@ require_possible_recovery_host() {
   fi
 }
 
+# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -2509,7 +2539,7 @@ set_rejoin_advice() {
   if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
 }
 
-# ==== 20. Interview ===================================================================================================
+# ==== 20. Questions for the operator ==================================================================================
 # On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
 # option, so the scripts behave exactly as if that option had been typed. Each run asks again.
 #
@@ -2577,16 +2607,16 @@ list_unreachable_hosts() {
 
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
 # that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
-# The inventory describes a loss of quorum, so it does not apply to such a cluster.
+# The inventory's list of destroyed hosts describes a loss of quorum, so it does not apply to such a cluster.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate earlier groups group hosts answers answer
+  local host decision earlier groups group hosts answers answer
   local -a open=() questions
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the effects."
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
@@ -2606,24 +2636,24 @@ ask_about_lost_hosts() {
       answers=$(ask_about_lost_host "${hosts}" "${reattachable}")
     fi
     for answer in ${answers}; do
-      host="${answer%=*}" fate="${answer#*=}"
-      if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+      host="${answer%=*}" decision="${answer#*=}"
+      if [[ "${decision}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${decision}" "${host}"; fi
     done
   done
 }
 
-# Asks until the answer is valid, and prints HOST=FATE.
+# Asks what will happen to one lost host, until the answer is valid. Prints HOST=DECISION.
 ask_about_lost_host() {
   local host="$1" reattachable="$2"
-  local fate
-  local -a fates=(return replace retire)
-  if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-  fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
-  echo "${host}=${fate}"
+  local decision
+  local -a decisions=(return replace retire)
+  if is_listed "${host}" "${reattachable}"; then decisions+=(reattach); fi
+  decision=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${decisions[@]}")
+  echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. Only a typed no rules it out, even if an earlier run got that answer,
-# because the other servers may have run since then.
+# Asks whether a network partition can be ruled out. The operator has to type `no` in every run, because the other
+# servers may have been started since an earlier run got that answer.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
@@ -2644,16 +2674,16 @@ ask_about_partition() {
 # State in plan-recovery/, on disk or in etcd: incident
 
 # == restore-plan.sh
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Requires that --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
-require_place_for_plan() {
+# Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
+require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
     return 0
   elif [[ ! -e "${file}" ]]; then
     if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
-  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '^ *"format": "restore-plan/1",' -- "${file}"; }; then
+  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
     die 64 "${file} exists, and is not a restore plan" 'name another file'
   fi
 }
@@ -2663,15 +2693,15 @@ save_restore_plan() {
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"
 }
 
-# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 read_stored_plan() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
-# plan, and recorded that in the file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
+# Earlier releases had no restore plan, and recorded this in the file `current`.
 is_restored_data_current() {
   local rule
   rule=$(read_stored_plan .promotion.rule) || abort
@@ -2682,8 +2712,8 @@ is_restored_data_current() {
 
 # == credentials.sh
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -2692,7 +2722,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -2738,10 +2768,10 @@ load_credentials() {
 }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS
+# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
 
 # == members.sh
 
@@ -2790,8 +2820,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -2832,6 +2862,12 @@ probe_server_at_urls() {
   fi
 }
 
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
 # == api.sh
 
 # Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
@@ -2840,7 +2876,7 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints the body of a successful GET on the recovery host, or fails.
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
 api_get() {
   local path="$1"
   api_request 15 -f "${RECOVERY_API}${path}"
@@ -2879,15 +2915,15 @@ probe_api() {
   esac
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
 # of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
+read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   detect_new_server_addresses "${HOST_STATES}"
 }
@@ -2916,7 +2952,7 @@ has_joined() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on, such as ready or down.
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
@@ -2958,7 +2994,7 @@ has_replacement_swarm_node() {
 
 # If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
 # machine is up. Otherwise fails.
-describe_if_node_ready() {
+describe_if_swarm_node_ready() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
@@ -2967,7 +3003,7 @@ describe_if_node_ready() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_docker_info() {
@@ -3014,8 +3050,8 @@ probe_swarm_leader() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
+# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
@@ -3028,6 +3064,7 @@ read_etcd_database_state() {
   printf '%s\n' "${records}"
 }
 
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -3061,7 +3098,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
 add_time_for_name_lookup() {
   local seconds="$1"
   if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
@@ -3069,7 +3107,7 @@ add_time_for_name_lookup() {
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
+# by looking for the key of this host's own record.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -3092,11 +3130,11 @@ get_control_plane_etcd_value() {
 
 # == decode-records.jq
 
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
-# the creation time in its quarantine record matches the instance's own.
+# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
+# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
+# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
+# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -3114,7 +3152,7 @@ jq_decode_records() {
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
-# ==== 20. Interview ===================================================================================================
+# ==== 20. Questions for the operator ==================================================================================
 
 # == summarize-records.jq
 
@@ -3123,11 +3161,11 @@ jq_decode_records() {
 #   1   the client hosts that have a quarantined instance
 #   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored
-#   4   the held nodes, whose promotion is blocked
-#   5   whether earlier removals have left work for the re-add script: yes, maybe or no
+#   4   the held database nodes, whose promotion is blocked
+#   5   whether the re-add script has to restore anything that a removed host had: yes, maybe or no
 #   6   the ID of the latest recovery
-#   7   the incident record, which says how far that recovery has come
-#   8   HOST=STATE for each server that has been set up: see save_set_up_state
+#   7   the value of the key plan-recovery/incident, which says how far that recovery has come
+#   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_set_up_state
 jq_summarize_records() {
   jq '
     def has_registered: any(.[]; IN($registered / "\n" | .[]));
@@ -3147,8 +3185,8 @@ jq_summarize_records() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -3208,14 +3246,16 @@ get_host_of_recovery() {
 # Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
 #
 # Problem: those are files on the server, so a replacement lacks them, and no other host can see that.
-# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run there, and `removed`
-# after its --remove. Removing the host turns `installed` into `pending`, until that script succeeds on the new machine.
+# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run on HOST, and
+# `removed` once it has run with --remove. Removing the host from the cluster changes `installed` to `pending`, until
+# the install-timer script succeeds on the new machine.
 # Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
 
 has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
 
-# Succeeds if this server is meant to be set up, and is not. The argument is the value of its key. A recovery host that
-# has restored a backup on a new machine was never removed, so its key still says `installed`.
+# Succeeds if this server should have backup and monitoring timers, but still lacks them. `state` is the value of its
+# etcd key plan-recovery/set-up/HOST. That can be `installed` although the timers are missing: a recovery host that has
+# restored a backup on a new machine was never removed from the cluster, so its key did not change to `pending`.
 is_set_up_due() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
@@ -3239,7 +3279,7 @@ wait_for_local_control_plane() {
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
   if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
-    require_node_up "${SERVICE_OF["${HOST}"]}" || abort
+    require_swarm_node_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
   [[ "${LAST_STATE}" == 'serving' ]]
@@ -3289,8 +3329,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -3324,7 +3364,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -3346,9 +3386,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -3396,9 +3436,9 @@ probe_service_start() {
   echo "${state}"
 }
 
-# Requires that the Swarm does not regard this machine as down, because it starts no service on such a node. After a
-# reboot, a manager's node can stay down although Docker is running and the Swarm has a leader.
-require_node_up() {
+# Exits if the Swarm lists this machine as down, because Swarm starts no service on such a node. After a reboot, a
+# manager's node can stay down although Docker is running and the Swarm has a leader.
+require_swarm_node_up() {
   local service="$1"
   local state
   state=$(probe_service_node "${service}") || state='' # without a leader, the Swarm cannot say
@@ -3417,9 +3457,8 @@ require_node_up() {
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
 # expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
+# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
+# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -3429,7 +3468,7 @@ load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring; then
+  if is_restoring_etcd; then
     if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
@@ -3441,7 +3480,7 @@ save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
   record_event decisions hosts="${entries}"
-  if is_restoring; then
+  if is_restoring_etcd; then
     run write_file "${RUN_DIR}/fates" <<<"${entries}"
   else
     # When: etcd has been restored
@@ -3479,16 +3518,16 @@ add_lost_hosts_from_options() {
 forget_lost_host_decision() {
   local host="$1"
   local record=''
-  if ! is_restoring; then record=$(get_recovery_status_from_etcd); fi
+  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
   load_lost_host_decisions "${record}"
   if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
   unset 'LOST_HOST_ACTION_OF[${host}]'
-  # Rarely: the host had been given up
+  # Rarely: the operator had decided to replace or retire the host
   save_lost_host_decisions
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring() {
+is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
@@ -3516,8 +3555,9 @@ probe_remote_service() {
 # Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
 # bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
 
-# Prints one line for each zone that has several of the given hosts: ZONE HOST HOST... Every other host gets a line of
-# its own, HOST HOST. No zone is named like a host. Without plan.json, no host has a zone.
+# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Several hosts in one zone form a group with
+# the zone's name. Any other host is a group by itself, with its own name, which never equals a zone's. Without
+# plan.json, no host has a zone.
 group_hosts_by_zone() {
   local hosts="$1"
   local plan="${SELF%/*}/plan.json"
@@ -3527,8 +3567,8 @@ group_hosts_by_zone() {
 
 # == group-by-zone.jq
 
-# Reads a plan, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups are
-# in the order of their first hosts.
+# Reads plan.json, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups
+# are in the order of their first hosts.
 jq_group_by_zone() {
   jq '
     ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
@@ -3536,57 +3576,58 @@ jq_group_by_zone() {
     | [if length > 1 then $zone_of[first] else first end] + . | join(" ")' "$@"
 }
 
-# ==== 20. Interview ===================================================================================================
+# ==== 20. Questions for the operator ==================================================================================
 
 # == zones.sh
 # Asks once about all lost hosts of a zone. The answer is one word for the zone, such as `return`, and HOST=WORD for each
 # host that is an exception.
 
-# Asks until the answer is valid. Prints HOST=FATE for each host.
+# Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
 ask_about_lost_zone() {
   local zone="$1" hosts="$2" reattachable="$3"
-  local default typed fates
+  local default typed decisions
   default=$(format_zone_decisions "${hosts}")
   while true; do
     typed=$(ask "Zone ${zone} (${hosts// /, })" "${default}")
-    fates=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
-    if [[ -n "${fates}" ]]; then break; fi
+    decisions=$(parse_zone_answer "${typed}" "${hosts}" "${reattachable}")
+    if [[ -n "${decisions}" ]]; then break; fi
     info "Type one of: return, replace, retire. For an exception, add a host of this zone, as in: return ${hosts##* }=replace"
   done
-  echo "${fates}"
+  echo "${decisions}"
 }
 
-# Prints the answer that keeps the earlier decisions about these hosts.
+# Prints the default answer for a zone: one that repeats the operator's earlier decisions about these hosts.
 format_zone_decisions() {
   local hosts="$1"
-  local host fate usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
+  local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
   for host in ${hosts}; do
     if [[ "${LOST_HOST_ACTION_OF["${host}"]:-return}" != "${usual}" ]]; then usual='return'; fi
   done
   for host in ${hosts}; do
-    fate="${LOST_HOST_ACTION_OF["${host}"]:-return}"
-    if [[ "${fate}" != "${usual}" ]]; then exceptions+=" ${host}=${fate}"; fi
+    decision="${LOST_HOST_ACTION_OF["${host}"]:-return}"
+    if [[ "${decision}" != "${usual}" ]]; then exceptions+=" ${host}=${decision}"; fi
   done
   echo "${usual}${exceptions}"
 }
 
-# Prints HOST=FATE for each host, or nothing if the answer is not valid. If the answer has only exceptions, the other
-# hosts keep their earlier decisions. Only a single server can be reattached, so that word is valid only in an exception.
+# Parses an answer such as `return host-2=replace`. Prints HOST=DECISION for each host, or nothing if the answer is
+# invalid. If it has no word for the whole zone, the hosts that it does not name keep their earlier decisions.
+# `reattach` is valid only as HOST=reattach.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"
-  local word host fate usual=''
+  local word host decision usual=''
   local -a words
   local -A exception_of=()
   read -ra words <<<"${typed//,/ }"
   for word in "${words[@]}"; do
-    host="${word%%=*}" fate="${word#*=}"
+    host="${word%%=*}" decision="${word#*=}"
     if [[ -z "${usual}" ]] && is_one_of "${word}" return replace retire; then
       usual="${word}"
     elif [[ "${word}" != ?*=* ]] || ! is_listed "${host}" "${hosts}" || [[ -n "${exception_of["${host}"]:-}" ]]; then
       return 0
-    elif is_one_of "${fate}" return replace retire \
-      || { [[ "${fate}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
-      exception_of["${host}"]="${fate}"
+    elif is_one_of "${decision}" return replace retire \
+      || { [[ "${decision}" == 'reattach' ]] && is_listed "${host}" "${reattachable}"; }; then
+      exception_of["${host}"]="${decision}"
     else
       return 0
     fi
@@ -3652,11 +3693,11 @@ read_age_private_key() {
 
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
 #                                     the operator's decision to replace or retire that host: see decisions.sh
 #   checked                           the hosts have passed verification, but the databases have not yet
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
@@ -3667,7 +3708,7 @@ save_recovery_status_to_etcd() {
 }
 
 # Succeeds if no host has been restored, removed or added since the last verification.
-is_verified() {
+is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
@@ -3686,7 +3727,7 @@ get_databases_awaiting_decision() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 
-# == revival.sh
+# == force-new-cluster.sh
 
 # Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
 has_too_few_managers() {
@@ -3697,9 +3738,9 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
-# port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_swarm_force_new_cluster() {
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
+# containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
+needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
   leader=$(probe_swarm_leader) || abort
@@ -3732,27 +3773,86 @@ is_manager_majority() {
 
 # Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
 # the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that accepts connections but does not answer.
+# `HOST unknown` for each that may have one.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
-  local host outsiders=''
+  local host state answers found outsiders=''
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
   done
-  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
+  if [[ -z "${answers}" ]]; then return 0; fi
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
+  if [[ -z "${found}" ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
+  while read -r host state; do
+    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+  done <<<"${found}"
 }
 
-probe_server_outside_cluster() {
-  local seconds="$1" host="$2"
-  local state voters
-  state=$(probe_server "${host}" "${seconds}") || return
-  if ! is_one_of "${state}" serving unknown; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
-  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
+select_servers_in_state() {
+  local state="$1"
+  sed -n "s/ ${state}\$//p" | paste -sd ' '
 }
 
-# Prints the servers that run the old cluster, separated by spaces.
-list_old_cluster_hosts() { probe_old_cluster "$1" "$2" | sed -n 's/ serving$//p' | paste -sd ' '; }
+# == find-old-cluster.jq
+
+# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
+# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+jq_find_old_cluster() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
+    # servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
+    # `reportsNoLeader` if it has said that it has no leader.
+
+    # Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
+    # $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
+    # either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
+    def find_other_cluster($cluster):
+      map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
+        else .id | IN($cluster.voters[]) | not end))
+      | ids_in("serving", "running", "unknown") as $up
+      | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
+        def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
+      {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
+    [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
+      | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
+    | find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
+}
 
 # ==== 3. Cluster ======================================================================================================
 
@@ -3779,12 +3879,13 @@ list_voting_members() {
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
 # Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. If
-# an instance cannot be compared, the node stays held. The exceptions are that its host is fenced and a survivor had
-# caught up, or that the operator decides to go on without the instance.
+# an instance cannot be queried, the node stays held, with two exceptions: the instance's host is fenced and a surviving
+# instance had caught up, or the operator decides to go on without the instance.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
 
-# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
+# Prints the work that is left for the promote script: held nodes, unfinished promotions, and this host's quarantined
+# instances.
 list_pending_promotions() {
   local records="$1"
   { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V
@@ -3810,9 +3911,9 @@ list_promotion_hold_files() {
 # == list-promotion-work.jq
 
 # Lists the work that the promote script can do now. Reads the result of read_etcd_database_state, and prints the held
-# nodes, the quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion
-# can proceed in two cases. Either the new primary still has to be prepared for writes, or another node that still has
-# to be compared with it now has a primary or has been removed.
+# nodes, the quarantined instances on $host, and the nodes whose unfinished promotion can continue. A promotion can
+# continue if the new primary still has to be prepared for writes. It can also continue if a subscriber that has not
+# been compared with the new primary yet now has a primary of its own, or has been removed from the database.
 jq_list_promotion_work() {
   jq '
     . as {$instances, patroni: $keys}
@@ -3830,14 +3931,14 @@ jq_list_promotion_work() {
 #
 # Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
 # whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
-# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
+# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
-# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
-# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
-# re-add script runs there and inspects the disk itself.
+# Prints nothing unless this host still has to set the data of its dropped instances aside. On the recovery host, prints
+# the directories to move. On any other host, prints the databases that are waiting for this host to confirm in etcd
+# that it has moved their directories. The recovery host need not confirm anything, because the script that adds the
+# instances back runs there, and inspects the disk itself.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -3847,8 +3948,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
-# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
+# Prints the directories of this host's instances that have been dropped. etcd's list of removed hosts is not proof of
+# that, because it is written before the API request, which may fail. So each database's current spec is checked too.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -3946,13 +4047,13 @@ confirm_fencing() {
   done
 }
 
-# ==== 21. Check =======================================================================================================
-# Turns what the check has observed into the restore plan. Bash only collects facts. One jq program, which reads nothing
-# else, derives every decision from them, and the screen that the operator confirms shows that plan.
+# ==== 21. Making the restore plan =====================================================================================
+# Turns what check.sh has observed into the restore plan, which the operator confirms before phase 1. Bash only collects
+# the facts. One jq program derives every decision from those facts, and from nothing else.
 
 # == plan.sh
 
-# Reads the facts, and prints the restore plan. Its checksum shows later that it has not been damaged or edited.
+# Reads the facts that check.sh has collected, and prints the restore plan with a checksum, which reveals later edits.
 derive_restore_plan() {
   local plan checksum
   plan=$(jq_plan_restore -cS)
@@ -3960,14 +4061,14 @@ derive_restore_plan() {
   jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the effects of the plan in a file, as lines for announce_planned_effects.
+# Prints the effects of the restore plan in the given file, as lines for announce_planned_effects.
 list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
 describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
 
 # == plan-restore.jq
 
-# Reads the facts, and prints the restore plan without its checksum.
+# Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
 jq_plan_restore() {
   jq '
     # Decides the rule by which phase 3 treats each database node with replicas.
@@ -3975,28 +4076,29 @@ jq_plan_restore() {
     # The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
     # discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
     # partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
-    # exactly like a plain power failure, so only the operator can rule it out. That never overrides evidence.
+    # exactly like a plain power failure, so only the operator can rule it out. Evidence of a missed failover overrides
+    # that answer.
 
     def own: .host as $host | .servers[] | select(.id == $host);
     def other_servers: .host as $host | .servers[] | select(.id != $host);
-    def has_mark($mark): any(.marks[]; . == $mark);
+    def has_flag($flag): any(.marks[]; . == $flag);
     def own_revision: own.revision // .data.fileRevision;
-    def survivors: [other_servers | select(.state == "running" or has_mark("stopped")).id];
+    def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
-    # What is restored. The inventory may name a snapshot, which is used if it is newer than the data here.
+    # Which data is restored. If the inventory names a snapshot that seems newer than the local etcd data, the result is
+    # "freshest": phase 1 then uses whichever of the two proves to be newer.
     def restore_source:
       if .source != "local" then .source
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # The revision at which etcd here lost its leader, or null if it may have missed something before that. A member
-    # which reports that it has no leader has been running since it last had one, because a member that restarts
-    # without quorum serves no clients. Phase 1 stops etcd, so a later check inherits the result, as long as the
-    # revision has not grown.
+    # The revision at which the local etcd lost its leader, or null if it may have missed changes before that. A member
+    # that restarts without quorum does not answer clients, so one that answers "no leader" has been running since it
+    # last had a leader. Phase 1 stops etcd, so a later check reuses the earlier result, unless the revision has grown.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
-      | if .source == "local" and (own | .reportsNoLeader and (has_mark("moved") | not)) then own.revision
+      | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
         elif $earlier != null and (.source == "restored" or (own_revision | . != null and . <= $earlier)) then $earlier
         else null end;
 
@@ -4004,11 +4106,11 @@ jq_plan_restore() {
       (if own.voters == [] then [.servers[].id] else own.voters end) as $voters
       | ($voters - [.host, (.servers[] | select(.state == "running").id)] | length) * 2 > ($voters | length);
 
-    # A request to hold lasts for the whole recovery, once that has begun.
+    # Once a recovery has begun with --hold-promotions, later attempts at phase 1 keep that option.
     def is_hold_requested:
       .options["--hold-promotions"] or (.earlier.wasHoldRequested and .progress.state != "none");
 
-    # Why the data may have missed a failover, or null.
+    # The reason why the restored etcd data may have missed a Patroni failover, or null if there is none.
     def reason_to_hold:
       leaderless_revision as $revision
       | if restore_source | IN("backup", "freshest") then "backup"
@@ -4019,8 +4121,9 @@ jq_plan_restore() {
         elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
         else null end;
 
-    # A client host counts as lost without fencing, because Patroni demotes a primary with replicas when it loses
-    # contact with etcd. One that answers, although its Control Plane does not, may have rebooted: it is in no list.
+    # The promotion rule, with the hosts that are known to be running or lost. A client host that does not answer counts
+    # as lost without fencing, because Patroni demotes a primary with replicas when it loses etcd. A client host whose
+    # machine answers while its Control Plane does not may have rebooted, so it counts as neither running nor lost.
     def promotion:
       reason_to_hold as $reason
       | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
@@ -4029,7 +4132,7 @@ jq_plan_restore() {
           lostHosts: ([other_servers.id] - survivors + [.clients[] | select(.state == "silent").id])} end;
     # The part of a restore plan that depends on what happens to the Swarm.
 
-    def restarts_instances: .orchestrator.action | IN("revive", "replace");
+    def restarts_instances: .orchestrator.action | IN("force", "replace");
     def keeps_instances_running: .orchestrator.action == "keep";
     def client_restart_kind: "restarts-in-phase-4";
 
@@ -4037,14 +4140,14 @@ jq_plan_restore() {
       .orchestrator.action as $action
       | {"stage-data": (.source != "restored"),
         "keep-swarm": ($action == "keep"),
-        "revive-swarm": ($action == "revive"),
+        "force-new-cluster": ($action == "force"),
         "leave-swarm": ($action == "replace"),
         "create-swarm": ($action | IN("replace", "create"))};
 
     def orchestrator_effects:
       .host as $host | .orchestrator.action as $action
-      | {subject: "Swarm"} + if $action == "revive" then
-          {kind: "is-revived", $host, text: "is revived, which restarts every container on \($host)"},
+      | {subject: "Swarm"} + if $action == "force" then
+          {kind: "is-forced", $host, text: "needs --force-new-cluster, which restarts every container on \($host)"},
           {kind: "restarts-workers", text: "also restarts the containers of any worker that takes over 30 s to reconnect"}
         elif $action == "keep" then {kind: "has-leader", text: "has a leader, so no database container restarts"}
         else {kind: "is-created", $host,
@@ -4052,8 +4155,8 @@ jq_plan_restore() {
 
     def irreversible_orchestrator_effects:
       select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
-    # Lists what a plan does to the data, each host and each database node. An effect has a subject, a
-    # kind, and the fields of that kind.
+    # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
+    # (what it affects), a kind, and further fields that depend on the kind.
     # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
     # applies the same rule, and jq_decide_hold later chooses the instance to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
@@ -4061,7 +4164,7 @@ jq_plan_restore() {
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
     def unique_names: unique_by(natural_key);
 
-    # Reads a node, and prints an effect.
+    # Reads a database node, and prints what the restore will do to it, as an effect for the restore plan.
     def forecast_node($facts; $promotion; $running; $destroyed):
       . as {$scope, $leader, $isPaused} | .instances
       | map(.host) as $hosts | ($hosts - $running) as $down | ($hosts - $down) as $up | ($down - $destroyed) as $awaited
@@ -4111,7 +4214,7 @@ jq_plan_restore() {
         age_effect, node_effects($promotion; $destroyed), orchestrator_effects,
         (.clients[].id as $id | {subject: $id, kind: (if IN($id; $destroyed[]) then "client-is-lost"
           else client_restart_kind end)});
-    # Words each effect of a restore plan for the operator. Nothing is decided from these sentences.
+    # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
     def names: join(", ");
     def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
     def describe_promotion($condition):
@@ -4152,21 +4255,22 @@ jq_plan_restore() {
     # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
     def servers_to_fence:
       .host as $host
-      | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_mark("stopped") | not);
-      [.servers[] | select(has_mark("moving") or is_unaccounted_for).id]
+      | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_flag("stopped") | not);
+      [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
       + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-    # An old auth token may still be in use wherever an instance or a client host has kept running.
+    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or client host that kept running may have one.
     def must_invalidate_tokens:
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # Phase 3 may already have trusted primaries that are now in doubt.
+    # An earlier attempt at phase 3 may have let the primaries stay. If the promotion rule has changed since, those
+    # primaries may now be outdated, so phase 3 has to run again.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
     def steps($promotion):
-      restore_source as $source | (own | has_mark("moved")) as $has_moved
+      restore_source as $source | (own | has_flag("moved")) as $has_moved
       | {"save-snapshot": ($source | IN("own", "freshest")),
         "take-backup": ($source | IN("backup", "freshest")),
         "repeat-phase-3": must_repeat_phase_3($promotion)}
@@ -4191,20 +4295,20 @@ jq_plan_restore() {
       irreversible: [irreversible_orchestrator_effects,
         {kind: "accepts-writes", text: "the restored cluster accepts writes, which a rollback would lose"},
         (select(any($effects[]; is_promotion)) | {kind: "promotes", text: "promoting a replica"})],
-      # The answer matters only if some node may have replicas.
+      # Ask the operator about a network partition only if some database node may have replicas.
       asksAboutPartition: ($promotion.reason == "partition"
         and (.databases == null or any(.databases.nodes[]; .instances | length > 1))),
       facts: .}' "$@"
 }
 
-# ==== 20. Interview ===================================================================================================
+# ==== 20. Questions for the operator ==================================================================================
 
-# == format-consequences.jq
+# == format-effects.jq
 
-# Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
-# a node, the kind of effect, and its description. If there are more than 14 rows, the rows with the same consequence are merged,
-# unless $all is true.
-jq_format_consequences() {
+# Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
+# or a database node), the kind of effect, and its description. If there are more than 14 rows, those with the same
+# description are merged, unless $all is true.
+jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
     def abridge: if length == 1 then first
@@ -4256,12 +4360,12 @@ has_generated_config() {
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
-# start than the flush takes.
+# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
+# jq would take longer than writing the event to disk.
 record_event() {
   local kind="$1" fields=("${@:2}")
   local field value event="{\"event\":\"${kind}\""
@@ -4274,8 +4378,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
-# that is refused, records nothing.
+# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
+# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
 record_events() {
   local events="$1"
   local event
@@ -4283,10 +4387,10 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # The colon after the script's name tells an event from a message that happens to look like one.
+  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # An error may quote the rows of a database, and more people can read syslog than this log.
+  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
@@ -4332,8 +4436,8 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Installs the error traps for a script that does not include the runtime. `die` exits with 70 in place of 1, so the exit
-# trap turns 70 back into 1.
+# Installs the error traps for a script without the shared `main` function, such as triage.sh. `die` exits with 70 in
+# place of 1, so the exit trap turns 70 back into 1.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -4361,8 +4465,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -4401,8 +4505,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -4439,12 +4543,12 @@ take_lock() {
 # File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
 # program that could not perform the check.
 
-# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+# Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
 has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-# The names of the damaged files are discarded, because a word in them could be taken for an error message.
+# Discards sha256sum's list of file names, because the caller could mistake a word in a name for an error message.
 verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
@@ -4472,7 +4576,7 @@ get_modification_time() { describe_file %Ts "$1"; }
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 notify_heartbeat() {
   local event="$1"
@@ -4499,7 +4603,7 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Prints its arguments with commas between them, or the first few of many.
+# Prints its arguments separated by commas. Of more than four, it prints the first four and "and N more".
 print_shortened_list() {
   local shown
   printf -v shown ', %s' "${@:1:4}"
@@ -4534,8 +4638,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -4548,7 +4652,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -4560,8 +4664,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -4572,8 +4676,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -4625,8 +4729,8 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -4640,8 +4744,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4659,8 +4763,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4697,8 +4801,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -4710,8 +4814,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4844,7 +4949,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -4859,7 +4964,7 @@ report_error() {
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
   local question status=0
-  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -4895,7 +5000,7 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # A key file begins with comments, and a pasted join command with a sentence.
+    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
@@ -4913,7 +5018,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -4930,12 +5035,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -4948,13 +5053,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -4984,11 +5090,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5098,7 +5204,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -5106,8 +5212,8 @@ require_commands() {
   done
 }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -5134,12 +5240,12 @@ COMPLETED_STEPS=() # what this run has done, as phrases for the summary
 LEFT=() # the work that is left until the cluster is as redundant as before, for the summary
 POSTPONED=''
 IS_PLAN_SHOWN='no' # whether descriptor 7 has the restore plan that the operator has been shown
-TARGET='' # the host that the script that is being run acts on
+TARGET='' # the host on which the current script acts
 IS_SET_UP_TRIED='no'
 LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary file had when the latest script started
 ABSENT_VOTERS=''
-OLD_CLUSTER_HOSTS='' # the servers that have a leader in the cluster from before the recovery
+OLD_CLUSTER_HOSTS='' # the servers that are still running the old etcd cluster, with a leader
 RUN_DIR='/nonexistent' # on the recovery host, the directory of the recovery
 REMEDY='' # the suggested fix for a problem that a dry run has found under --status
 declare -A OPTIONS=() ANSWERS=() LOST_HOST_ACTION_OF=()

@@ -54,7 +54,7 @@ test('a person who gives up an intact host, and then stops, is told both', async
   );
   expect(output).toMatch(/host-2 is off\. To start it.*root@host-2.*root@host-1/su);
   expect(output).toContain('Verdict: the simulated cluster was NOT recovered.');
-  expect(output).toContain('host-3 was given up, although its disk had survived');
+  expect(output).toContain('host-3 was removed, although its disk had survived');
   expect(status).toBe(1);
 });
 

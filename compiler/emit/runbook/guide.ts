@@ -21,7 +21,7 @@ export interface GuideRow {
 }
 
 const disk = 'the recovery host is a new machine without old data';
-const removal = 'every host keeps its host entry';
+const removal = 'no host is removed from the Control Plane';
 const join = 'no server joins as a new host';
 const client = 'no client joins as a new host';
 

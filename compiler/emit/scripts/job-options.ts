@@ -7,14 +7,14 @@ import type { PlanView } from './view.ts';
 
 const acceptDivergence = option(
   '--accept-divergence DB,DB',
-  'remove their lost nodes without first making the surviving ones equal',
+  'remove the lost nodes of these databases without first repairing the rows of the surviving nodes',
 );
 const allowUpgrade = option(
   '--allow-upgrade',
   'accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data irreversibly',
 );
 const also = option('--also HOST,HOST', 'other hosts that are permanently lost');
-const approve = option('--approve ID,ID', 'take these choices of a repair plan');
+const approve = option('--approve ID,ID', 'approve these choices of a repair plan');
 const ask = option('--ask', 'ask on the terminal before changing rows');
 const cancelTask = option(
   '--cancel-task DB,DB',
@@ -34,7 +34,7 @@ const connectAs = option(
 );
 const dataLost = option(
   '--data-lost DB,DB',
-  'their data on the recovery host is lost for good: drop its instances, and copy them again',
+  'the data of these databases on the recovery host is lost: drop those instances, and copy them again',
 );
 const deleteDatabase = option(
   '--delete-database DB,DB',
@@ -93,13 +93,13 @@ const restoreOptions = [
   ),
   option(
     '--from FILE',
-    "restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data",
+    "restore this backup instead of this host's data, losing every change made since; give the path of etcd/ to force the use of this host's data",
   ),
   option('--identity FILE', 'the age private key for an encrypted backup'),
   allowUpgrade,
   option(
     '--no-partition',
-    'confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them',
+    'confirm that the absent servers did not keep running without this host, so nodes with replicas need not wait for them',
   ),
   option(
     '--hold-promotions',
@@ -195,7 +195,7 @@ export function listJobOptions({
       approve,
       option(
         '--accept ID,ID',
-        'record that a database is to stay in need of repair or at risk, as the table has shown it with this ID',
+        'accept that a database needs repair or is at risk; the table of databases shows the ID',
       ),
       sourceOfTruth,
       noRepair,
@@ -264,7 +264,7 @@ export function listJobOptions({
       option('--writes-paused', 'applications have stopped writing, so do not close the new nodes'),
       option(
         '--skip-verification DB,DB',
-        'list these databases as NOT VERIFIED, without asking their instances. It opens no node',
+        'list these databases as NOT VERIFIED, without querying their instances; their closed nodes stay closed',
       ),
       option(
         '--open-node DB=NODE,...',

@@ -584,8 +584,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -619,7 +619,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -641,9 +641,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -778,7 +778,7 @@ describe_file() {
 get_modification_time() { describe_file %Ts "$1"; }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 notify_heartbeat() {
   local event="$1"
@@ -821,8 +821,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -835,7 +835,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -847,8 +847,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -859,8 +859,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -875,8 +875,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -926,7 +926,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -947,7 +947,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -964,18 +964,19 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -998,11 +999,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi

@@ -5,19 +5,19 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
-# Applies a restore plan from check.sh, which verifies that quorum is lost. That is a new plan, unless --plan names a
-# saved one. The check then runs only to make sure that nothing has changed.
+# Runs check.sh, which verifies that quorum is lost and makes a restore plan, and then applies that plan. With --plan,
+# it applies the saved plan instead, once check.sh has confirmed that nothing has changed.
 # The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
 # at any time before phase 4. Phases 2 to 4 have to follow within an hour, and without a reboot.
-# Cannot be undone: reviving a Swarm that has lost quorum, which restarts every container on this host.
+# Cannot be undone: docker swarm init --force-new-cluster, if the Swarm has lost quorum, which restarts every container on this host.
 #
 # Options:
 #   --apply   make the changes
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
-#   --from FILE   restore this backup instead of this host's data, losing every change made since; the path of etcd/ insists on this host's data
+#   --from FILE   restore this backup instead of this host's data, losing every change made since; give the path of etcd/ to force the use of this host's data
 #   --identity FILE   the age private key for an encrypted backup
-#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data for good
-#   --no-partition   confirm that the absent servers never ran on without this host, so nodes with replicas need not wait for them
+#   --allow-upgrade   accept a Control Plane of a newer release than the backup or the cluster, which upgrades the data irreversibly
+#   --no-partition   confirm that the absent servers did not keep running without this host, so nodes with replicas need not wait for them
 #   --hold-promotions   compare the instances of every node before any is promoted, even if a partition is ruled out
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --retire HOST,HOST   no machine will replace these hosts
@@ -43,7 +43,7 @@
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
 #   tag_own_image:
@@ -51,10 +51,10 @@
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
 #       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
-#   revive_swarm:  [if the Swarm has no leader]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
+#   force_new_swarm_cluster:  [if the Swarm has no leader]
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
-#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:12
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @force_new_swarm_cluster:12
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
 #   stop_old_etcd_member:
 #       docker service scale control-plane_host-1=0  @stop_service:3
@@ -116,6 +116,11 @@ declare -A ADDRESSES_OF=(
   ['host-2']='192.168.104.2'
   ['host-3']='192.168.104.3'
 )
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
+)
 readonly -A SERVICE_OF=(
   ['host-1']='control-plane_host-1'
   ['host-2']='control-plane_host-2'
@@ -145,10 +150,10 @@ readonly -a CHANGES=(
   'tag_own_image|||  docker tag <image> <its tag>  [if the image here has a digest, but no tag]'
   'stage_restored_data|||  etcdutl snapshot restore %{RUN_DIR}/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted'
   'stage_restored_data|||  {chown,chmod,chcon} ... %{RUN_DIR}/half  (gives the restored data its owner and permissions)'
-  'revive_swarm||  [if the Swarm has no leader]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]'
-  'revive_swarm||  [if the Swarm has no leader]|  ss --kill --tcp state established ...  (connections to the Swarm'\''s manager port)'
-  'revive_swarm||  [if the Swarm has no leader]|! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)'
-  'revive_swarm||  [if the Swarm has no leader]|  ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]'
+  'force_new_swarm_cluster||  [if the Swarm has no leader]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]'
+  'force_new_swarm_cluster||  [if the Swarm has no leader]|  ss --kill --tcp state established ...  (connections to the Swarm'\''s manager port)'
+  'force_new_swarm_cluster||  [if the Swarm has no leader]|! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)'
+  'force_new_swarm_cluster||  [if the Swarm has no leader]|  ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]'
   'stop_old_etcd_member|||  docker service scale control-plane_host-1=0'
   'stop_old_etcd_member|||  docker kill <container>  (of control-plane_host-1)'
   'scale_down_hosts|||  docker service scale {control-plane_host-2,control-plane_host-3}=0'
@@ -157,22 +162,22 @@ readonly -a CHANGES=(
   'record_phase_1_complete|||  docker node update --availability active --label-add plan.recovery=<recovery> <node>'
   'prepare_snapshot||  [rarely, if a backup is restored]|  etcd --data-dir %{RUN_DIR}/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]'
 )
-declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
+declare IRREVERSIBLE='docker swarm init --force-new-cluster, if the Swarm has lost quorum, which restarts every container on this host.'
 
 # ---- main: the preflight checks, then the steps.
 
-# Requires that --save-plan is given only to a dry run that makes a new plan.
+# Exits unless --save-plan is given only to a dry run that makes a new plan.
 preflight() {
   if [[ -n "${OPTIONS['--save-plan']:-}" && -n "${OPTIONS[--apply]:-}${OPTIONS[--plan]:-}" ]]; then
     die 64 '--save-plan only saves a plan, so it does not go with --apply or --plan' 'leave one of them out'
   fi
   require_commands jq
-  require_place_for_plan
+  require_writable_plan_file
   use_plan_id_of_current_recovery
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then load_saved_plan; else make_new_plan; fi
   require_fencing
   if [[ -n "${OPTIONS[--plan]:-}${HAS_WAITED:-}" ]]; then require_plan_up_to_date; fi
-  use_facts_of_plan
+  load_facts_from_restore_plan
   if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then save_restore_plan "${SCRATCH}/restore-plan.json"; fi
 }
 
@@ -183,43 +188,43 @@ apply() {
     # Rarely: a backup is restored
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
-  # Reviving the Swarm (--force-new-cluster) takes this host's databases down until phase 4, so the steps that are slow
-  # or may fail come first.
+  # Forcing a new Swarm cluster takes this host's databases down until phase 4, so the steps that are slow or may fail
+  # come first.
   step '1.3 Tag the Control Plane image, if this host knows it only by digest' tag_own_image
   if is_planned stage-data; then
     step '2.3, 2.4 Restore the snapshot next to the current data' \
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
-  require_no_new_leader
+  require_local_etcd_still_leaderless
   step '1.2 Store the restore plan' store_restore_plan
-  # Check again that no other host has begun a recovery. Another operator may have begun one since the check.
+  # Check again that no other host has begun a recovery. Another operator may have begun one since check.sh ran.
   if is_planned keep-swarm; then
     load_docker_info
     require_no_other_recovery_in_swarm
   fi
-  if is_planned revive-swarm; then
+  if is_planned force-new-cluster; then
     # When: the Swarm has no leader
-    step "1.3 Revive the Swarm with ${HOST} as its only manager" \
-      revive_swarm "${RESTORE[dockerRoot]}" "${RESTORE[revivalOptions]}"
+    step "1.3 Force a new Swarm cluster with ${HOST} as its only manager" \
+      force_new_swarm_cluster "${RESTORE[dockerRoot]}" "${RESTORE[forceNewClusterOptions]}"
   fi
   if is_planned leave-swarm; then run_rare_step new-swarm leave-swarm; fi
   if is_planned create-swarm; then run_rare_step new-swarm create-swarm; fi
   step "1.3 Stop ${SERVICE}" stop_old_etcd_member
   step "1.3 Keep the other servers stopped: ${OTHER_SERVERS[*]}" scale_down_hosts "${OTHER_SERVERS[@]}"
-  if is_planned revive-swarm; then
+  if is_planned force-new-cluster; then
     # When: the Swarm has no leader
     step '1.3 Shut down Postgres on this host, before Docker kills it' stop_database_containers
   fi
   if is_planned set-address; then run_rare_step new-address set-address; fi
   if is_planned install-credentials; then run_rare_step from-backup install-credentials; fi
-  step '1.3 Mark the recovery as in progress, and record that the plan has been applied' record_phase_1_complete
+  step '1.3 Label this host as recovering, and record that the plan has been applied' record_phase_1_complete
 }
 
-describe_consequences() {
-  if is_planned revive-swarm || is_planned leave-swarm; then add_irreversible_effect "every container on ${HOST} restarts"; fi
+describe_effects() {
+  if is_planned force-new-cluster || is_planned leave-swarm; then add_irreversible_effect "every container on ${HOST} restarts"; fi
 }
 
-# Requires that check.sh passes, and takes its plan.
+# Exits unless check.sh passes. Loads the restore plan that check.sh has made.
 make_new_plan() {
   run_check
   mv -- "${SCRATCH}/checked.json" "${SCRATCH}/restore-plan.json"
@@ -227,7 +232,7 @@ make_new_plan() {
   RUN_DIR="plan-recovery/${RESTORE[recovery]}"
 }
 
-# Requires that a saved plan is intact, is meant for this host, is less than an hour old, and fits this run's options.
+# Exits unless a saved plan is intact, is meant for this host, is less than an hour old, and fits this run's options.
 load_saved_plan() {
   local file="${OPTIONS[--plan]}" fix='save a new plan with --save-plan FILE'
   local flag
@@ -240,7 +245,7 @@ load_saved_plan() {
     fi
     OPTIONS["${flag}"]="${RESTORE["${flag}"]:-}"
   done
-  load_record_of_phase_1
+  load_phase_1_checkpoint
   if [[ "${APPLIED_PLAN}" == "${RESTORE[checksum]}" ]] && ! is_recovery_abandoned; then
     if ! has_started_restored_cluster; then require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"; fi
     exit_already_done
@@ -248,33 +253,35 @@ load_saved_plan() {
   require_unexpired_plan 'the check' "${RESTORE[uptime]}" "${fix}"
 }
 
-# Requires that check.sh still passes, and finds the same facts, if time has passed since it made the plan.
+# Exits unless a second run of check.sh finds the same facts, if time has passed since the restore plan was made.
 require_plan_up_to_date() {
   run_check
   require_same_facts "${SCRATCH}/restore-plan.json" "${SCRATCH}/checked.json"
 }
 
-# The check leaves its plan in the scratch directory as checked.json, next to the backup that it has opened, if any.
+# Runs check.sh. It leaves the restore plan in the scratch directory as checked.json, and any opened backup in backup/.
 run_check() {
   local given
   local -a options=()
   given=$(list_given_options --fenced --identity "${PLAN_FLAGS[@]}")
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   if ! is_dry_run; then options+=(--skip-snapshot); fi
-  if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then options+=(--skip-forecast); fi # nobody would read it
+  if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then options+=(--skip-forecast); fi # only a saved plan shows it
   rm -rf -- "${SCRATCH:?}/backup"
   EXIT_HOOKS+=(record_evidence_of_refused_check)
-  run_part_of_phase check.sh --host "${HOST}" "${options[@]}" >&3
-  if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # the check has found nothing to plan
+  run_script_for_phase check.sh --host "${HOST}" "${options[@]}" >&3
+  if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # check.sh has found nothing to restore
 }
 
-# An exit hook. If the check has refused because another server has a leader, saves that for the next check.
+# An exit hook. If check.sh has refused because another server has a leader, saves that evidence of a network partition,
+# so that later runs of check.sh still know of it.
 record_evidence_of_refused_check() {
-  if [[ -e "${SCRATCH}/leader-seen" ]]; then record_leader_elsewhere "$(<"${SCRATCH}/leader-seen")"; fi
+  if [[ -e "${SCRATCH}/leader-seen" ]]; then record_old_cluster_leader "$(<"${SCRATCH}/leader-seen")"; fi
 }
 
-# Requires that the etcd credentials can be read. Also sets the variables that the steps share with the check.
-use_facts_of_plan() {
+# Exits unless the etcd credentials can be read. Also loads each server's state and the backup's details from the
+# restore plan.
+load_facts_from_restore_plan() {
   local host state revision
   declare -gA STATE_OF=() REVISION_OF=()
   for host in "${SERVERS[@]}"; do
@@ -285,7 +292,8 @@ use_facts_of_plan() {
   if is_planned install-credentials; then require_login "${SCRATCH}/backup"; else require_login "${DATA_DIR}"; fi
 }
 
-# The plan is stored before etcd is stopped, because a later check can then only inherit what this one has observed.
+# Saves the restore plan in the recovery's directory. This comes before etcd is stopped: if phase 1 is run again,
+# check.sh can no longer query etcd, and has to take the earlier observations from this file.
 store_restore_plan() {
   local effects
   if is_planned repeat-phase-3; then run rm -f -- "${RUN_DIR}"/{"rewrite.${HOST}",*-"rewrite-on-${HOST}.sh"}.done; fi
@@ -324,9 +332,10 @@ record_phase_1_complete() {
 
 # == changes.sh
 
-# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
-# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
-# one step omits its conditions, because a dry run shows a step only when they are met.
+# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
+# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
+# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
+# only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -406,7 +415,8 @@ prepare_snapshot() {
     revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
     if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_of_unusable_data "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
-  # If the plan has both steps, the check could not tell for certain which is newer, and the higher revision wins.
+  # The restore plan has both steps if check.sh could not tell whether this host's data or the backup is newer. Use the
+  # one with the higher revision.
   if is_planned take-backup && ((BACKUP_REVISION > revision)); then
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
@@ -438,7 +448,7 @@ list_backups_in_plan() {
   jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
 }
 
-# Exits because etcd cannot use this host's data, and offers the backups that the check has found.
+# Exits because etcd cannot use this host's data, and offers the backups that check.sh has found.
 # Rarely: this host's data cannot be used
 die_of_unusable_data() {
   local problem="$1"
@@ -447,7 +457,7 @@ die_of_unusable_data() {
   die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
 }
 
-# == salvage.sh
+# == own-data.sh
 
 # Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
 # one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
@@ -529,7 +539,7 @@ skip_newest_raft_snapshot() {
 }
 
 # Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
-# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
+# for the voting members, so this reads the Control Plane's host records from the temporary etcd.
 require_etcd_servers_in_inventory() {
   local root keys key host mode
   root=$(get_etcd_key_prefix)
@@ -538,15 +548,15 @@ require_etcd_servers_in_inventory() {
     host="${key##*/}"
     if is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     mode=$(get_control_plane_etcd_value "/hosts/${host}" | jq -r '.etcd_mode // ""')
-    # Old releases record no mode, so the inventory's word counts for a host that it lists.
+    # Old Control Plane releases do not record etcd_mode, so trust the inventory if it lists this as a client host.
     if [[ -z "${mode}" ]] && is_one_of "${host}" "${HOSTS[@]}"; then continue; fi
     if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${host}"; fi
   done
 }
 
-# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
-# which the restore changes, and phase 3 disarms every alarm. An alarm that names no member puts the data of every server
-# in doubt, so the operator may still choose this host's.
+# Exits if etcd has raised a CORRUPT alarm about this host's data. This must be checked before the restore, which
+# changes the member ID that an alarm names, and before phase 3 disarms all alarms. An alarm that names no member
+# applies to every server equally, so the operator may override it with --from.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -558,7 +568,7 @@ require_no_local_corrupt_alarm() {
   if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
     die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
       'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
-  elif may_be_corrupt "${member}" "${alarms}" && [[ -z "${RESTORE[--from]:-}" ]]; then
+  elif may_member_be_corrupt "${member}" "${alarms}" && [[ -z "${RESTORE[--from]:-}" ]]; then
     die 78 "etcd has a CORRUPT alarm, and could not tell which member's data is wrong" \
       "restore a backup from before the alarm with --from FILE. To use this host's data anyway, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
   fi
@@ -580,7 +590,7 @@ require_snapshot_up_to_date() {
   if ! revision=$(get_snapshot_revision etcd/member/snap/db); then
     die 75 'could not read whether etcd/ has advanced since it was copied' 'run this script again'
   fi
-  if ((revision > $(<"${RUN_DIR}/revision"))); then stop_for_new_check "etcd/ has advanced to revision ${revision}"; fi
+  if ((revision > $(<"${RUN_DIR}/revision"))); then exit_for_stale_plan "etcd/ has advanced to revision ${revision}"; fi
 }
 
 # ==== 5. State ========================================================================================================
@@ -627,7 +637,7 @@ set_restored_data_owner() {
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
 
@@ -743,8 +753,8 @@ stop_service() {
   kill_containers
 }
 
-# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
-# it can miss that the service was scaled down, and would start the task 5 s later.
+# Prints `stopped` if the service has no scheduled task, and otherwise scales it to 0 again. Swarm can miss a scale-down
+# that arrives while it is replacing a task, and would then start the new task 5 s later.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -778,8 +788,8 @@ flag_recovery_in_progress() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -809,7 +819,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
@@ -824,7 +834,7 @@ get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.serv
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
-# Prints all nodes as a JSON array.
+# Prints all Swarm nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids
@@ -847,9 +857,10 @@ probe_swarm_leader() {
 }
 
 # == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
-# waiting for a lost server, and the others here fail the second time.
+# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
+# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
+# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
+# checked here fail when they are repeated.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
@@ -860,7 +871,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
+# again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -897,7 +909,7 @@ probe_service_existence() {
 }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
 # Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS
@@ -966,7 +978,7 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Exits unless the error with which a temporary etcd has failed (see get_etcd_failure) is evidence against its data.
+# Exits unless the temporary etcd's fatal error points to damaged data, rather than to a problem with this machine.
 require_etcd_error_about_data() {
   local failure="$1"
   local files='wal|snap|database|backend|bucket|raft|member|version'
@@ -976,7 +988,7 @@ require_etcd_error_about_data() {
       'check the free memory, and dmesg for a process that was killed; then run this script again'
   elif is_out_of_resources_error "${failure}"; then
     die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
-      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+      'check free -m, df and ulimit -a, then run this script again. This does not mean that the data is damaged'
   elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
     die 75 "the temporary etcd failed: ${failure}" \
       'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'
@@ -1033,7 +1045,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
 add_time_for_name_lookup() {
   local seconds="$1"
   if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
@@ -1048,7 +1061,7 @@ get_members() {
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
+# by looking for the key of this host's own record.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1104,10 +1117,10 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
     fi
   done
 }
@@ -1118,7 +1131,7 @@ require_highest_revision() {
 # etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
 # names none if etcd cannot tell which member is wrong.
 
-# Prints the ID of a server's etcd member as an alarm spells it.
+# Prints the ID of a server's etcd member in decimal, as it appears in an alarm.
 get_decimal_member_id() {
   local host="$1"
   local id
@@ -1126,9 +1139,9 @@ get_decimal_member_id() {
   [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
 }
 
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. An empty ID stands
-# for a member that is not known.
-may_be_corrupt() {
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. If `member` is empty
+# (unknown), any CORRUPT alarm counts.
+may_member_be_corrupt() {
   local member="$1" alarms="$2"
   local alarm
   while IFS= read -r alarm; do
@@ -1145,8 +1158,8 @@ may_be_corrupt() {
 # it is known to be complete and to belong to this cluster.
 
 # == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
 # Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
 # because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
@@ -1163,8 +1176,8 @@ get_snapshot_status() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1184,6 +1197,7 @@ begin_or_resume_recovery() {
   create_recovery_dir
 }
 
+# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
 is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
@@ -1242,10 +1256,10 @@ get_other_servers_in_state() {
 # ==== 9. Restore ======================================================================================================
 
 # == backups.sh
-# Compares this host's data with its backups. `backups` has a line from list_backups for each, highest revision first.
+# Compares this host's etcd data with its backups. `backups` is the output of list_backups, highest revision first.
 
-# Refuses to restore a revision if a backup on this host has a higher one, as after a disk was restored from an image.
-# The backup is not chosen automatically, because it could also come from a recovery that was rolled back.
+# Exits if a backup on this host has a higher revision than the data to restore, as after a disk was restored from an
+# image. That backup is not chosen automatically, because it could come from a recovery that was rolled back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -1254,7 +1268,7 @@ require_no_newer_backup() {
       warn "could not read the revision of ${path}, so that backup is not considered"
     elif [[ -n "${path}" ]] && ((revision > restored)); then
       age=$(get_age "${created}")
-      info "To give up the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
+      info "To discard the changes that only this backup has, run: bash recover.sh --from ${DATA_DIR@Q}/etcd"
       die 78 "the backup ${path} is newer than the data to restore: revision ${revision} (age: ${age}), against ${restored}" \
         "restore the backup: bash recover.sh --from ${path@Q}"
     fi
@@ -1268,7 +1282,7 @@ require_no_newer_backup() {
 # Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP
 
 # == images.sh
-# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
 
 has_image() {
   local image="$1"
@@ -1347,49 +1361,56 @@ stage_restored_data() {
 # ==== 6. Quorum =======================================================================================================
 
 # == guards.sh
-# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
-# changes a decision: only a new check does that.
+# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
+# differ. They never change the restore plan: only a new run of check.sh does that.
 
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
-# may have restored quorum.
-require_no_new_leader() {
-  local has_leader
+# may have restored quorum. If this host's etcd does not say, exits if any fenced server is back, because a leader would
+# need one of them.
+require_local_etcd_still_leaderless() {
+  local has_leader absent host listening
+  local -a peer_urls=()
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${has_leader}" == 'yes' ]]; then
     die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  elif [[ "${has_leader}" == 'silent' ]]; then
+    absent=$(get_other_servers_in_state unreachable)
+    for host in ${absent}; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+    listening=$(get_listening_endpoints 0.3 "${peer_urls[@]}")
+    if [[ -n "${listening}" ]]; then exit_for_stale_plan "a fenced server is listening at ${listening%%$'\n'*}"; fi
   fi
 }
 
 # ==== 8. Swarm ========================================================================================================
 
-# == revival.sh
+# == force-new-cluster.sh
 
 require_no_other_recovery_in_swarm() {
-  local own_node marks
+  local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
+  if [[ -n "${recoveries}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
       'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
   fi
 }
 
-# Makes this machine the only manager. `option_list` is from list_revival_options.
-revive_swarm() {
+# Makes this machine the Swarm's only manager. `option_list` is the output of list_force_new_cluster_options.
+force_new_swarm_cluster() {
   local docker_root="$1" option_list="$2"
-  local is_revived='yes'
+  local is_forced='yes'
   local -a settings
   read -ra settings <<<"${option_list}"
   # When: the Swarm has other nodes that may have survived
   if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
-  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # The command is not retried: even after a timeout it may still take effect, and a second run would restart the
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
-    is_revived='no'
+    warn "could not force a new Swarm cluster: $(<"${SCRATCH}/output")"
+    is_forced='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
     || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
@@ -1400,7 +1421,7 @@ systemctl restart docker, then run this script again. The last resort is a new S
   unmute_gossip
   # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
   # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
+  if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
 # Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
@@ -1414,9 +1435,9 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
-# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
-# Swarm's restart delay elapse during phases 2 to 4.
+# Shuts down each Postgres on this host. After --force-new-cluster, Docker gives each container 10 s to stop. Without
+# etcd, Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and
+# lets Swarm's restart delay elapse during phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
@@ -1443,12 +1464,12 @@ stop_database_container() {
 }
 
 # == gossip.sh
-# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
-# databases off from those on other hosts for up to 90 s.
+# Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
+# those on other hosts for up to 90 s.
 #
-# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
-# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
-# announcement.
+# That command restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try
+# to reconnect only once a minute to a node that has left, but every second to one that has just stopped answering. So a
+# routing rule drops the announcement.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
@@ -1456,7 +1477,7 @@ mute_gossip() {
   if ! has_port_routing_rule_support; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
-  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during --force-new-cluster)
   if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
 }
 
@@ -1543,7 +1564,7 @@ require_hostname_constraints_met() {
   done <<<"${constraints}"
 }
 
-# == swarm/gate.sh
+# == swarm/start-guard.sh
 
 # Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
 get_deployed_hosts() {
@@ -1566,7 +1587,8 @@ scale_down_hosts() {
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
-# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
+# use those to verify that nothing has changed since.
 
 record_applied_plan() {
   local original digest uptime
@@ -1574,7 +1596,7 @@ record_applied_plan() {
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
   run write_file "${RUN_DIR}/prepare.${HOST}.done" <<<"${RESTORE[checksum]} ${uptime} ${digest}"
-  # If an earlier release has left its own record, that no longer describes this host.
+  # Earlier releases saved this information in plan-recovery/seal. Delete that file, which is now out of date.
   if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
 }
 
@@ -1583,7 +1605,7 @@ record_applied_plan() {
 # ==== 5. State ========================================================================================================
 
 # == restore-plan.sh
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
 # Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
 load_restore_plan() {
@@ -1603,14 +1625,14 @@ load_restore_plan() {
   fi
 }
 
-# Requires that --save-plan, if it is given, names a file that can be written without destroying anything but a plan.
-require_place_for_plan() {
+# Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
+require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
     return 0
   elif [[ ! -e "${file}" ]]; then
     if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
-  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '^ *"format": "restore-plan/1",' -- "${file}"; }; then
+  elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
     die 64 "${file} exists, and is not a restore plan" 'name another file'
   fi
 }
@@ -1620,13 +1642,14 @@ save_restore_plan() {
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"
 }
 
+# Succeeds if the restore plan includes the given step.
 is_planned() {
   local step="$1"
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
-# uptime. `event` is what happened at that uptime.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
+# `event` says what happened at that uptime, for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1641,7 +1664,7 @@ require_unexpired_plan() {
 # == run-directory.sh
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -1680,8 +1703,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -1715,7 +1738,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -1737,9 +1760,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1792,9 +1815,9 @@ jq_read_restore_plan() {
 
 # == phases.sh
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
 # shellcheck disable=SC2034  # no script reads all of these
-load_record_of_phase_1() {
+load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
   if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
   read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
@@ -1804,10 +1827,10 @@ load_record_of_phase_1() {
 
 # == guards.sh
 
-# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
-# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
-# is making a plan that is meant to be applied.
-record_leader_elsewhere() {
+# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
+# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
+# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
   if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
@@ -1815,27 +1838,28 @@ record_leader_elsewhere() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Exits unless a new check has found the same facts as the one that made the plan. Both arguments are files with plans.
+# Exits unless a second run of check.sh has observed the same facts as the first. The arguments are their restore plans.
 require_same_facts() {
   local old_plan="$1" new_plan="$2"
   local change
   change=$(jq_compare_facts -nr "${old_plan}" "${new_plan}")
-  if [[ -n "${change}" ]]; then stop_for_new_check "${change}"; fi
+  if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
 }
 
-# Ends phase 1 because its plan is out of date. An interactive recover.sh then makes a new plan, and asks again.
-stop_for_new_check() {
+# Exits because the restore plan is out of date. An interactive recover.sh then makes a new one, and asks again.
+exit_for_stale_plan() {
   local change="$1" fix='run this script again'
   if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. It keeps the work done so far'; fi
-  die 75 "this has changed since the check: ${change}" "${fix}"
+  die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
 }
 
 # == fencing.sh
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Requires that the operator confirms that each unreachable server is off. The plan lists those servers, but never
-# confirms that, because one may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
+# Exits unless the operator confirms that each unreachable server is off. A saved restore plan lists those servers, but
+# does not count as confirmation, because one may have been switched on since. Sets HAS_WAITED if the operator had to be
+# asked.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host
   local -a unconfirmed=()
@@ -1882,8 +1906,9 @@ confirm_fencing() {
 # Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
 # bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
 
-# Prints one line for each zone that has several of the given hosts: ZONE HOST HOST... Every other host gets a line of
-# its own, HOST HOST. No zone is named like a host. Without plan.json, no host has a zone.
+# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Several hosts in one zone form a group with
+# the zone's name. Any other host is a group by itself, with its own name, which never equals a zone's. Without
+# plan.json, no host has a zone.
 group_hosts_by_zone() {
   local hosts="$1"
   local plan="${SELF%/*}/plan.json"
@@ -1893,8 +1918,8 @@ group_hosts_by_zone() {
 
 # == group-by-zone.jq
 
-# Reads a plan, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups are
-# in the order of their first hosts.
+# Reads plan.json, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups
+# are in the order of their first hosts.
 jq_group_by_zone() {
   jq '
     ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
@@ -1906,8 +1931,8 @@ jq_group_by_zone() {
 
 # == compare-facts.jq
 
-# Reads two restore plans, and describes the first fact in which they differ. The time is not compared, and neither are
-# the databases, which are read from data that is compared, and only for the forecast.
+# Reads two restore plans, and describes the first observed fact in which they differ. Times are ignored. So are the
+# databases: they only serve to predict the outcome, and come from etcd data whose revision is already compared.
 jq_compare_facts() {
   jq '
     def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
@@ -1926,8 +1951,8 @@ jq_compare_facts() {
 
 # == credentials.sh
 
-# Requires that the etcd credentials in a directory can be read, and logs etcdctl in with them. This is for a script
-# that directly follows the check or a phase, which has examined them in full.
+# Exits unless the etcd credentials in a directory can be read. Exports them for etcdctl. Unlike require_credentials,
+# this does not validate them, because check.sh or the previous phase has just done that.
 require_login() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
@@ -1968,7 +1993,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -2040,8 +2065,8 @@ list_address_changes() {
 
 # == backups.sh
 
-# Exits because this host's etcd data cannot be used, and offers the best of the alternatives. `file_revision` is that of
-# its database file, if the file is intact.
+# Exits because this host's etcd data cannot be used, and suggests the best backup to restore instead. `file_revision`
+# is the revision of etcd's database file (member/snap/db), if that file is intact.
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
@@ -2103,18 +2128,18 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs the check or a script in rare/. These share the scratch directory of the phase, so that a backup is opened, and
-# its key asked for, only once.
-run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
+# that a backup is extracted, and the operator is asked for its key, only once.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Has a script in rare/ take one of its steps, or list that step in a dry run.
+# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
 run_rare_step() {
   local name="$1" step="$2"
-  run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
 # An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
@@ -2124,39 +2149,6 @@ stop_child_scripts() {
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
-}
-
-# == consequences.sh
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
-
-# Makes recover.sh repeat the dry run and its prompt.
-exit_to_confirm_again() {
-  local change="$1"
-  info "This has changed since you confirmed: ${change}"
-  request_prompt_for_option --confirm ''
-  exit 75
-}
-
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
-has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
-}
-
-# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible_effect() {
-  local effect="$1"
-  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
-}
-
-# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
-# `show`, and --status omits them.
-print_dry_run_detail() {
-  local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -2185,15 +2177,48 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
+# == effects.sh
+# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
+# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
+# that the operator has not confirmed.
+
+# Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
-# start than the flush takes.
+# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
+# jq would take longer than writing the event to disk.
 record_event() {
   local kind="$1" fields=("${@:2}")
   local field value event="{\"event\":\"${kind}\""
@@ -2206,8 +2231,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
-# that is refused, records nothing.
+# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
+# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
 record_events() {
   local events="$1"
   local event
@@ -2215,20 +2240,20 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # The colon after the script's name tells an event from a message that happens to look like one.
+  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # An error may quote the rows of a database, and more people can read syslog than this log.
+  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
-# a variable would miss the changes of subshells.
+# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
+# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # Tells the operator that data is lost or at risk, and records it.
@@ -2292,8 +2317,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -2332,8 +2357,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -2390,7 +2415,7 @@ flush_tree_to_disk() {
 }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already started it. The process
 # is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
@@ -2417,8 +2442,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
-# is asking, so that the script gives up its lock.
+# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
+# prompting process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -2478,8 +2503,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -2492,7 +2517,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -2504,8 +2529,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -2516,8 +2541,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -2537,8 +2562,8 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -2552,8 +2577,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2571,8 +2596,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -2587,14 +2612,22 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
+
+print_endpoint_if_listening() {
+  local seconds="$1" endpoint="$2"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
+}
+
 # Calls curl without a proxy or configuration file. The last argument is the URL. A host name is looked up first, so that
 # a slow name server does not use up the time for the request.
 http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -2606,8 +2639,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2769,7 +2803,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -2812,7 +2846,7 @@ freeze_process_tree() {
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
   local question status=0
-  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -2825,9 +2859,9 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
-require_no_open_question() {
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi
@@ -2867,7 +2901,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -2884,12 +2918,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -2902,13 +2936,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -2938,11 +2973,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -3092,7 +3127,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -3100,8 +3135,8 @@ require_commands() {
   done
 }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -3145,7 +3180,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  print_review_section_title # the last step may have started another script
+  print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
@@ -3165,7 +3200,7 @@ step() {
   fi
 }
 
-# The dry run of a step of another script only adds its own steps to that script's list.
+# Prints the steps for a dry run. A child script prints no heading, because its steps are part of its parent's list.
 show_steps() {
   if is_step_of_another_script; then
     apply
@@ -3200,13 +3235,13 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
-# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
+# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
 assess_planned_effects() {
-  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
-    describe_consequences
+    describe_effects
   fi
 }
 
@@ -3231,7 +3266,7 @@ move_log_to_disk() {
 end_run() {
   local status="$1"
   local changes errors
-  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
 }
@@ -3247,11 +3282,11 @@ begin_run() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
-  # shellcheck disable=SC2034  # the check records no events
+  # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
@@ -3260,7 +3295,7 @@ begin_run() {
 
   find_terminal_relay
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -3327,7 +3362,7 @@ lock_and_enter_data_dir() {
   LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
-    require_no_open_question
+    require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -3344,7 +3379,7 @@ umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
-TARGET=''             # the host that the script acts on, unless that is its own
+TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

@@ -32,7 +32,7 @@
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   swap_in_restored_data:
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
 #       mv $RUN_DIR/new etcd  @swap_in_restored_data:7
@@ -132,12 +132,12 @@ preflight() {
   exit_if_phase_done
   require_host_and_etcd_credentials
   require_etcd_tools 'etcdutl'
-  require_plan_in_force
+  require_restore_plan_still_valid
   require_no_other_cluster 0.3
 }
 
 apply() {
-  # Phase 1 has already restored the snapshot into a staging directory, unless that has been deleted since.
+  # Phase 1 has already restored the snapshot into a staging directory. Repeat that only if the directory is gone.
   # Rarely: phase 1 has not restored it yet
   if [[ ! -e "${RUN_DIR}/new" ]] && ! is_original_etcd_moved_aside; then
     # Bump the revision, so that no watcher sees it go backwards.
@@ -171,9 +171,10 @@ swap_in_restored_data() {
 
 # == changes.sh
 
-# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
-# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
-# one step omits its conditions, because a dry run shows a step only when they are met.
+# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
+# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
+# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
+# only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -279,9 +280,10 @@ copy_atomically() {
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
-# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
+# use those to verify that nothing has changed since.
 
-# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
 continue_current_recovery() {
   local current
@@ -299,9 +301,9 @@ continue_current_recovery() {
   require_matching_recovery_number
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
 # shellcheck disable=SC2034  # no script reads all of these
-load_record_of_phase_1() {
+load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
   if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
   read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
@@ -317,15 +319,15 @@ exit_if_phase_done() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -395,8 +397,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -430,7 +432,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -452,9 +454,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -492,22 +494,23 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
 # State in plan-recovery/, on disk or in etcd: machine-id
 
 # == credentials.sh
 
-# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
+# credentials for etcdctl.
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
+# for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -524,8 +527,8 @@ require_credentials() {
   fi
 }
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -534,7 +537,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -581,7 +584,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this is the script's host, and that it has the tools that every script needs.
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -670,7 +673,7 @@ list_nat_addresses() {
   done </etc/plan-nat-addresses
 }
 
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
@@ -710,19 +713,19 @@ require_hairpin_nat() {
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == guards.sh
-# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
-# changes a decision: only a new check does that.
+# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
+# differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Requires that phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
-# still stopped, that the original data is unchanged, and that nobody else is recovering. Loads the plan.
-require_plan_in_force() {
+# Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
+# is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
+require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  load_record_of_phase_1
+  load_phase_1_checkpoint
   load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
   if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
-  addresses=$(describe_addresses)
+  addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
     die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
   fi
@@ -747,7 +750,7 @@ lock_etcd_database() {
   fi
 }
 
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
@@ -765,29 +768,29 @@ probe_surviving_server() {
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
-# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this check, because a fenced host may have come back.
-# A phase that does not expose the restored data to other hosts waits only 0.3 s for a connection, because databases are
-# down meanwhile. That is too short for TCP to retransmit a lost packet, so the others wait the default time.
+# Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
+# repeats this check, because a fenced host may have come back. A phase that does not expose the restored data to other
+# hosts waits only 0.3 s for a connection, because databases are down meanwhile. That is too short for TCP to retransmit
+# a lost packet, so the other phases use the default timeout.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  survey_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_leader_elsewhere "${RESTORE[currentRevision]:-}"; fi
+  assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
   require_no_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
   revision=$(<"${RUN_DIR}/revision")
   require_highest_revision "${revision}"
-  if has_seen_leader_elsewhere; then
+  if has_seen_old_cluster_leader; then
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
 }
 
-# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
-# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
-# is making a plan that is meant to be applied.
-record_leader_elsewhere() {
+# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
+# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
+# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
   if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
@@ -795,8 +798,9 @@ record_leader_elsewhere() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the plan takes this host's data for current, although a leader was seen while it was at that revision.
-has_seen_leader_elsewhere() {
+# Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
+# without this host (see record_old_cluster_leader), and the data has not advanced since.
+has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
@@ -804,7 +808,7 @@ has_seen_leader_elsewhere() {
 # ==== 5. State ========================================================================================================
 
 # == restore-plan.sh
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
 # Reads a restore plan into RESTORE, and exits unless it is intact and was made for this host with this bundle.
 load_restore_plan() {
@@ -824,8 +828,8 @@ load_restore_plan() {
   fi
 }
 
-# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
-# uptime. `event` is what happened at that uptime.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
+# `event` says what happened at that uptime, for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -838,7 +842,7 @@ require_unexpired_plan() {
 }
 
 # Prints the addresses that differ from the inventory's, in the form of --moved.
-describe_addresses() {
+format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
     if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
@@ -880,7 +884,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -960,8 +964,8 @@ list_address_changes() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -991,7 +995,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
@@ -1022,9 +1026,10 @@ probe_swarm_leader() {
 }
 
 # == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
-# waiting for a lost server, and the others here fail the second time.
+# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
+# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
+# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
+# checked here fail when they are repeated.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
@@ -1035,7 +1040,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
+# again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -1095,7 +1101,7 @@ get_original_data_dir() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on, such as ready or down.
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
@@ -1133,14 +1139,14 @@ assess_quorum_from_probes() {
   result=$(
     for host in "${SERVERS[@]}"; do
       echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
+    done | jq_assess_server_probes -Rnr
   )
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Requires that no etcd listens at the former address of a server that has moved.
-# Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
-survey_servers() {
+# Exits unless etcd has stopped at the former address of every server that has moved.
+# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
   probe_etcd_servers "${servers}" "${seconds}"
@@ -1151,7 +1157,7 @@ survey_servers() {
   assess_quorum_from_probes
 }
 
-# Exits if the latest survey has found a server that has a leader, or might have one.
+# Exits if the latest probes have found a server that has a leader, or might have one.
 require_no_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
@@ -1192,10 +1198,10 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
     fi
   done
 }
@@ -1205,7 +1211,7 @@ require_highest_revision() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Requires that no etcd listens at the former address of a server that has moved.
+# Exits unless etcd has stopped at the former address of every server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
 require_no_etcd_at_old_addresses() {
@@ -1231,7 +1237,7 @@ require_no_etcd_at_old_addresses() {
 }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
 # Sets: HAS_LEADER_OF, REVISION_OF, STATE_OF, VOTERS_OF
@@ -1283,8 +1289,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -1327,16 +1333,16 @@ probe_server_at_urls() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
 probe_etcd_servers() {
-  local surveyed="$1" seconds="${2:-}"
+  local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
+  if [[ -z "${servers}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
   while read -r host state revision voters has_leader; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only the check reads it
+    # shellcheck disable=SC2034  # only check.sh reads it
     HAS_LEADER_OF["${host}"]="${has_leader}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
@@ -1381,12 +1387,12 @@ probe_api() {
 
 # ==== 6. Quorum =======================================================================================================
 
-# == assess-survey.jq
+# == assess-server-probes.jq
 
 # Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
 # reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
 # that result, and a phrase that says how many voting members can run.
-jq_assess_survey() {
+jq_assess_server_probes() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
@@ -1496,25 +1502,6 @@ stage_restored_data() {
 # Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_TERMINAL_RELAY,
 #   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
-# == consequences.sh
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
-
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
-has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
-}
-
-# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
-# `show`, and --status omits them.
-print_dry_run_detail() {
-  local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
-}
-
 # == data-directory.sh
 
 get_nearest_existing_directory() {
@@ -1532,20 +1519,20 @@ has_any_file() {
   return 1
 }
 
-# Requires that the data is writable, and has no symlink or mount point in it.
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_movable_etcd_data() {
-  local path obstacles
+  local path blockers
   local -a renamed=(etcd certificates generated.config.json)
-  obstacles=$(
+  blockers=$(
     for path in "${renamed[@]}"; do
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_mounts_blocking_rename
   )
-  if [[ -n "${obstacles}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
       'replace it with a real directory or file holding the same data'
   fi
   for path in . "${renamed[@]}"; do
@@ -1587,15 +1574,34 @@ has_generated_config() {
   [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
 }
 
+# == effects.sh
+# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
+# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
+# that the operator has not confirmed.
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
-# start than the flush takes.
+# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
+# jq would take longer than writing the event to disk.
 record_event() {
   local kind="$1" fields=("${@:2}")
   local field value event="{\"event\":\"${kind}\""
@@ -1608,8 +1614,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
-# that is refused, records nothing.
+# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
+# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
 record_events() {
   local events="$1"
   local event
@@ -1617,20 +1623,20 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # The colon after the script's name tells an event from a message that happens to look like one.
+  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # An error may quote the rows of a database, and more people can read syslog than this log.
+  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
-# a variable would miss the changes of subshells.
+# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
+# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # == failures.sh
@@ -1687,8 +1693,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -1727,8 +1733,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -1785,7 +1791,7 @@ flush_tree_to_disk() {
 }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already started it. The process
 # is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
@@ -1812,8 +1818,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
-# is asking, so that the script gives up its lock.
+# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
+# prompting process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -1873,8 +1879,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -1887,7 +1893,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -1899,8 +1905,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -1911,8 +1917,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -1964,8 +1970,8 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -1979,8 +1985,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -1998,8 +2004,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -2028,8 +2034,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -2041,8 +2047,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2161,7 +2168,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -2201,9 +2208,9 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
-require_no_open_question() {
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi
@@ -2227,7 +2234,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -2244,12 +2251,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -2262,13 +2269,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -2298,11 +2306,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -2434,7 +2442,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -2442,7 +2450,7 @@ require_commands() {
   done
 }
 
-# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
+# Exits unless etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
   local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
@@ -2457,7 +2465,7 @@ require_etcd_tools() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -2484,8 +2492,8 @@ require_base_tools() {
 
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -2529,7 +2537,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  print_review_section_title # the last step may have started another script
+  print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
@@ -2549,7 +2557,7 @@ step() {
   fi
 }
 
-# The dry run of a step of another script only adds its own steps to that script's list.
+# Prints the steps for a dry run. A child script prints no heading, because its steps are part of its parent's list.
 show_steps() {
   if is_step_of_another_script; then
     apply
@@ -2584,13 +2592,13 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
-# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
+# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
 assess_planned_effects() {
-  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
-    describe_consequences
+    describe_effects
   fi
 }
 
@@ -2615,7 +2623,7 @@ move_log_to_disk() {
 end_run() {
   local status="$1"
   local changes errors
-  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
 }
@@ -2631,11 +2639,11 @@ begin_run() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
-  # shellcheck disable=SC2034  # the check records no events
+  # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
@@ -2644,7 +2652,7 @@ begin_run() {
 
   find_terminal_relay
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -2711,7 +2719,7 @@ lock_and_enter_data_dir() {
   LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
-    require_no_open_question
+    require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -2728,7 +2736,7 @@ umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
-TARGET=''             # the host that the script acts on, unless that is its own
+TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

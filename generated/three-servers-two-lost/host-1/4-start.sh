@@ -6,7 +6,8 @@
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
 # If a database node is held, its last step starts databases/promote.sh.
-# If the Swarm has lost its leader since, another run revives it, which restarts every container on this host.
+# If the Swarm loses its leader later, running this again forces a new Swarm cluster, which restarts every container
+# here.
 # Cannot be undone: any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.
 #
 # Options:
@@ -33,11 +34,11 @@
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
 #       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
 #   block_start_of_old_servers:
-#       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @block_start_of_old_servers:8
+#       docker service update --replicas 1 ... --mount-add <start guard> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @block_start_of_old_servers:8
 #   publish_recovery:
 #       etcdctl put plan-recovery/stale $RECOVERY_ID  [if a network partition has not been ruled out]  @publish_recovery:9
 #       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
@@ -45,15 +46,15 @@
 #   restart_stale_clients:  [if the cluster has client hosts]
 #       docker service update --force <service>  (restarts each client host that kept running)  @restart_stale_clients:13
 #   report_unknown_databases:  [if a network partition has not been ruled out]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:15
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 #   ONLY ON RARER PATHS
-#   revive_swarm_again:  [rarely, if the Swarm has lost its leader again]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
+#   force_new_swarm_cluster_again:  [rarely, if the Swarm has lost its leader again]
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
-#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:12
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @force_new_swarm_cluster:12
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
 #   verify_overlay_networking:
-#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed during a revival]  @unmute_gossip:3
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]  @unmute_gossip:3
 #   publish_recovery:
 #       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:6
 
@@ -145,17 +146,17 @@ readonly -A OPTION_SYNTAX=(
 )
 readonly -a CHANGES=(
   'start_restored_service|||  docker service update --replicas 1 ... control-plane_host-1'
-  'block_start_of_old_servers|||  docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)'
+  'block_start_of_old_servers|||  docker service update --replicas 1 ... --mount-add <start guard> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)'
   'publish_recovery|||  etcdctl put plan-recovery/stale %{RECOVERY_ID}  [if a network partition has not been ruled out]'
   'publish_recovery|||  etcdctl put plan-recovery/incident ...'
   'publish_recovery|||  etcdctl put plan-recovery %{RECOVERY_ID}  (our own key, in the Control Plane'\''s etcd)'
   'restart_stale_clients||  [if the cluster has client hosts]|  docker service update --force <service>  (restarts each client host that kept running)'
   'report_unknown_databases||  [if a network partition has not been ruled out]|  etcdctl put plan-recovery/repairs/<instance> ...'
-  'revive_swarm_again||  [rarely, if the Swarm has lost its leader again]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]'
-  'revive_swarm_again||  [rarely, if the Swarm has lost its leader again]|  ss --kill --tcp state established ...  (connections to the Swarm'\''s manager port)'
-  'revive_swarm_again||  [rarely, if the Swarm has lost its leader again]|! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)'
-  'revive_swarm_again||  [rarely, if the Swarm has lost its leader again]|  ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]'
-  'verify_overlay_networking|||  ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed during a revival]'
+  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|  ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker'\''s outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]'
+  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|  ss --kill --tcp state established ...  (connections to the Swarm'\''s manager port)'
+  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)'
+  'force_new_swarm_cluster_again||  [rarely, if the Swarm has lost its leader again]|  ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]'
+  'verify_overlay_networking|||  ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]'
   'publish_recovery|||  etcdctl put plan-recovery/from-backup %{RECOVERY_ID}  [rarely, if a backup is restored]'
 )
 declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.'
@@ -166,30 +167,30 @@ preflight() {
   continue_current_recovery
   declare -gA RESTORE=()
   SWARM_ACTION='keep'
-  if has_started_restored_cluster && needs_swarm_force_new_cluster; then SWARM_ACTION='revive'; else exit_if_done; fi
+  if has_started_restored_cluster && needs_force_new_cluster; then SWARM_ACTION='force'; else exit_if_done; fi
   require_host_and_etcd_credentials
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  # Check that the plan is still in force only before the first start. After that start, the restored
-  # cluster may have accepted writes, so this phase must be able to finish even after a reboot or a long pause.
+  # Check that the restore plan is still valid, but only before the Control Plane first starts. After that start, the
+  # restored cluster may have accepted writes, so this phase must be able to finish even after a reboot or a long pause.
   if ! has_started_restored_cluster; then
-    require_plan_in_force
+    require_restore_plan_still_valid
     require_swarm_quorum
     require_previous_phase rewrite "${HOST}/3-rewrite.sh"
-  elif [[ "${SWARM_ACTION}" == 'revive' ]]; then
+  elif [[ "${SWARM_ACTION}" == 'force' ]]; then
     load_docker_info
     load_swarm_settings
-    require_swarm_safe_to_reinit
+    require_safe_to_force_new_cluster
   else
     require_swarm_leader
   fi
-  # Check that no other server runs a cluster, but only until other servers are allowed to join (the gate is open). From
+  # Check that no other server runs a cluster, but only until this phase has allowed the other servers to join. From
   # then on, a server that answers may be part of the restored cluster.
   if ! is_service_start_allowed; then require_no_other_cluster; fi
 }
 
 apply() {
   # Rarely: the Swarm has lost its leader again
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then step "4.1 Revive the Swarm with ${HOST} as its only manager" revive_swarm_again; fi
+  if [[ "${SWARM_ACTION}" == 'force' ]]; then step "4.1 Force a new Swarm cluster with ${HOST} as its only manager" force_new_swarm_cluster_again; fi
   step "4.1, 4.2 Start ${SERVICE}, and wait for the API at ${API_URL}" start_restored_service
   if ! is_service_start_allowed; then
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
@@ -203,7 +204,7 @@ apply() {
     step '4.4 Restart the client hosts that kept running' restart_stale_clients "${CLIENTS[@]}"
   fi
   if [[ -e plan-recovery/new-swarm ]]; then run_rare_step new-swarm restore-services; fi
-  if is_from_backup; then
+  if is_restored_from_backup; then
     run_rare_step from-backup report-drift
   elif may_have_missed_changes; then
     # When: a network partition has not been ruled out
@@ -212,12 +213,12 @@ apply() {
   step '4.4 If a database node is held, start databases/promote.sh' run_promote_script_if_needed
 }
 
-describe_consequences() {
+describe_effects() {
   local holds has_leader records
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     announce_planned_effect Swarm kept 'has a leader, so no database container restarts'
   else
-    announce_planned_effect Swarm revived "is revived, which restarts every container on ${HOST}"
+    announce_planned_effect Swarm forced "needs --force-new-cluster, which restarts every container on ${HOST}"
     announce_planned_effect Swarm restarts-workers 'also restarts the containers of any worker that takes over 30 s to reconnect'
     announce_planned_effect Swarm may-split 'splits in two if its unreachable managers are running behind a network partition'
     add_irreversible_effect "every container on ${HOST} restarts"
@@ -237,18 +238,18 @@ describe_consequences() {
 # Runs --force-new-cluster on the Swarm again, and waits until the Control Plane's old container has stopped. Docker
 # stops that container in the background, and an answer from its API must not be mistaken for an answer from the new
 # container.
-revive_swarm_again() {
+force_new_swarm_cluster_again() {
   local container docker_root options
   container=$(get_containers)
   docker_root=$(get_docker_info .DockerRootDir)
-  options=$(list_revival_options "${docker_root}")
-  revive_swarm "${docker_root}" "${options}"
+  options=$(list_force_new_cluster_options "${docker_root}")
+  force_new_swarm_cluster "${docker_root}" "${options}"
   wait_for "${DEADLINE_SWARM}" "Docker to stop the old container of ${SERVICE}" 'run systemctl restart docker here' \
     gone probe_container "${container}"
 }
 
 verify_overlay_networking() {
-  # Rarely: a script was killed during a revival
+  # Rarely: a script was killed while it forced a new Swarm cluster
   unmute_gossip
   require_overlay_networking
 }
@@ -269,7 +270,7 @@ start_restored_service() {
       "do not initialize it. Set its data directory to ${DATA_DIR}, then run this script again"
   fi
   record_event api
-  load_host_entries
+  load_host_records
 }
 
 verify_restored_etcd() {
@@ -284,7 +285,7 @@ publish_recovery() {
   save_service_node_constraints
   # Rarely: a backup is restored
   # Change: etcdctl put plan-recovery/from-backup ${RECOVERY_ID}
-  if is_from_backup; then run etcdctl_timed put plan-recovery/from-backup "${RECOVERY_ID}"; fi
+  if is_restored_from_backup; then run etcdctl_timed put plan-recovery/from-backup "${RECOVERY_ID}"; fi
   # When: a network partition has not been ruled out
   # Change: etcdctl put plan-recovery/stale ${RECOVERY_ID}
   if may_have_missed_changes; then run etcdctl_timed put plan-recovery/stale "${RECOVERY_ID}"; fi
@@ -309,9 +310,10 @@ publish_recovery() {
 
 # == changes.sh
 
-# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
-# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
-# one step omits its conditions, because a dry run shows a step only when they are met.
+# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
+# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
+# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
+# only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -371,8 +373,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
-# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
+# its new address is already known, the API's address for it is ignored, because that may still be the old one.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -436,14 +438,14 @@ allow_service_start() {
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
 # State in plan-recovery/, on disk or in etcd: joined, machine-id
 
 # == swarm/service.sh
 
-# Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
+# Starts this host's Control Plane, and removes any start guard that an earlier recovery has left on its service.
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
@@ -465,23 +467,23 @@ require_no_service_error() {
   fi
 }
 
-# == swarm/gate.sh
+# == swarm/start-guard.sh
 
-# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
-# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
-# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
-# settings are saved in labels, from which update_and_unblock_service restores them.
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a start guard to its Swarm
+# service. The guard is a bind mount of a directory that exists only after the recovery script on that server has
+# created it. Until then the task fails and Swarm retries it, so it starts as soon as the directory exists. The
+# service's original settings are saved in labels, from which update_and_unblock_service restores them.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
-  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits active_gate limit
+  local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
+  local settings saved_delay delay mode limits active_guard limit
   local -a changes=()
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
-  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
+  IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
+  # Never add the same guard twice. Swarm would keep the task that is waiting for the lost server, but would never
   # schedule it, because that task now belongs to an earlier version of the service.
-  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
+  if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
     if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
@@ -490,17 +492,17 @@ block_start_until_recovered() {
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
   # Docker reads a mount as a CSV record.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+    "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
+# Prints the restart delay that a service had before it got a start guard, or nothing if it has no start guard.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
-# with old data), also removes the gate and restores the original settings.
+# Updates a Swarm service with the given options. If the service has a start guard (the bind mount that keeps it from
+# starting with old data), also removes the guard and restores the original settings.
 update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
@@ -534,7 +536,7 @@ get_deployed_hosts() {
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+# Like wait_for, but on a timeout reports the service's own error if it has failed, because waiting longer is useless.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
@@ -544,14 +546,14 @@ wait_for_service() {
 }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HAS_LEADER_OF, HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: HAS_LEADER_OF, HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
 
 # == api.sh
 
-# Prints the body of a successful GET on the recovery host, or fails.
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
 api_get() {
   local path="$1"
   api_request 15 -f "${RECOVERY_API}${path}"
@@ -576,21 +578,21 @@ api_query() {
   printf '%s\n' "${result}"
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
 # of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
+read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   detect_new_server_addresses "${HOST_STATES}"
 }
 
-load_host_entries() {
-  if ! read_host_entries; then
+load_host_records() {
+  if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
@@ -623,7 +625,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
 add_time_for_name_lookup() {
   local seconds="$1"
   if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
@@ -651,7 +654,7 @@ require_sole_voting_member() {
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
+# Prints `healthy`, or why a server's etcd is not. This checks the same as `etcdctl endpoint health`, without a login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -676,7 +679,7 @@ get_client_url() {
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
+# by looking for the key of this host's own record.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -689,16 +692,16 @@ get_etcd_key_prefix() {
 
 # ==== 5. State ========================================================================================================
 
-# == swarm/gates.sh
+# == swarm/start-guards.sh
 
-# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
-# recovery's gate directory, which does not exist on a host until that host's own script has created it.
+# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a start guard: a
+# bind mount of a directory that does not exist on a server until the recovery script there has created it.
 block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
     if ! is_registered "${host}"; then continue; fi
-    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
+    # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
     block_start_until_recovered "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
   done
 }
@@ -709,14 +712,14 @@ block_start_of_old_servers() {
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
-# == swarm/settings-before-gate.jq
+# == swarm/settings-before-guard.jq
 
-# Reads "docker service inspect", and prints the settings that block_start_until_recovered will override, so that they
-# can be restored later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the
-# current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted,
-# because a gated task keeps failing until its host has been recovered, and Swarm must keep retrying it.
-# The last field is the directory of the gate that the service already has, unless the service is scaled down.
-jq_settings_before_gate() {
+# Reads "docker service inspect", and prints the settings that the start guard (block_start_until_recovered) overrides,
+# so that they can be restored later. The fields are separated by semicolons: the restart delay that an earlier start
+# guard has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits
+# have to be lifted, because a guarded task fails until its host has been recovered, and Swarm must keep retrying it.
+# The last field is the directory that an existing start guard mounts, unless the service is scaled down.
+jq_settings_before_guard() {
   jq '
     .[0].Spec | [
       .Labels["plan.recovery.env"] // "",
@@ -738,11 +741,11 @@ jq_settings_before_gate() {
 # State in $RUN_DIR: pins, started
 # State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
 
-# == revival.sh
+# == force-new-cluster.sh
 
-# Requires that Docker's overlay networking is not down.
-# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
-# host's network and works, but the databases on this host are cut off from all others.
+# Exits unless Docker's overlay networking is up, if that can be checked.
+# After --force-new-cluster, Docker's network agent sometimes never starts again (moby/moby#36860). The Control Plane
+# still works, because it uses the host's network, but the databases on this host are cut off from all others.
 require_overlay_networking() {
   if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
     die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
@@ -809,7 +812,7 @@ get_service_node_constraints() {
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
-  # In a new Swarm, every node is new.
+  # Save no constraints for a newly created Swarm, because none of its node IDs can be in the operator's stack file.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
@@ -817,31 +820,32 @@ save_service_node_constraints() {
 # ==== 5. State ========================================================================================================
 
 # == restore-plan.sh
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 read_stored_plan() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
-# plan, and recorded that in the file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
+# Earlier releases had no restore plan, and recorded this in the file `current`.
 is_restored_data_current() {
   local rule
   rule=$(read_stored_plan .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
 }
 
-is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+# Succeeds if this recovery restores a backup, rather than this host's own etcd data.
+is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # ==== 10. Databases ===================================================================================================
 
 # == drift.sh
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
-# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
-# find and report those databases. They delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
+# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
+# running. These functions delete nothing.
 
 # Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
 may_have_missed_changes() {
@@ -873,11 +877,10 @@ list_local_instances() {
   done
 }
 
-# Records and prints a warning for each instance on this host that the restored data lacks. The restored etcd has
-# no login for such an instance, so the node picks a primary without considering it, even though it may have the newest
-# commits.
+# Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
+# an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
 warn_of_unknown_instances() {
-  local instances unknown when scope instance note
+  local instances unknown when scope instance warning
   instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
@@ -885,11 +888,11 @@ warn_of_unknown_instances() {
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    note="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
+    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
 data before you add it again, which rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
-    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
-    warn "${note}"
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${warning}" </dev/null
+    warn "${warning}"
   done <<<"${unknown}"
 }
 
@@ -921,11 +924,11 @@ report_unknown_databases() {
 
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
 #                                     the operator's decision to replace or retire that host: see decisions.sh
 #   checked                           the hosts have passed verification, but the databases have not yet
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
@@ -942,9 +945,8 @@ save_recovery_status_to_etcd() {
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
 # expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
+# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
+# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -954,7 +956,7 @@ load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring; then
+  if is_restoring_etcd; then
     if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
@@ -978,7 +980,7 @@ format_lost_host_decisions() {
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring() {
+is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
@@ -1018,8 +1020,8 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
+# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
@@ -1032,6 +1034,7 @@ read_etcd_database_state() {
   printf '%s\n' "${records}"
 }
 
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -1047,11 +1050,11 @@ read_etcd_state_under_key_root() {
 
 # == decode-records.jq
 
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
-# the creation time in its quarantine record matches the instance's own.
+# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
+# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
+# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
+# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -1126,9 +1129,10 @@ run_promote_script() {
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
-# Phase 1 ends by recording which plan it has applied, when, and to which data. Phases 2 to 4 continue from that record.
+# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
+# use those to verify that nothing has changed since.
 
-# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
 continue_current_recovery() {
   local current
@@ -1146,15 +1150,15 @@ continue_current_recovery() {
   require_matching_recovery_number
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from the record of phase 1. They are empty if there is none.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
 # shellcheck disable=SC2034  # no script reads all of these
-load_record_of_phase_1() {
+load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
   if [[ ! -s "${RUN_DIR}/prepare.${HOST}.done" ]]; then return 0; fi
   read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
 }
 
-# Requires that the previous script has finished, and that the restored data is still in place.
+# Exits unless the previous script has finished, and the restored data is still in place.
 require_previous_phase() {
   local job="$1" script="$2"
   if ! has_finished_job "${RUN_DIR}" "${job}"; then die 78 "${script} has not finished" "run ${script} first"; fi
@@ -1168,15 +1172,15 @@ require_previous_phase() {
 
 # == run-directory.sh
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -1225,9 +1229,9 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
-# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
-# RUN_DIR to free space never keeps a service from starting.
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires a directory that exists only on
+# hosts whose etcd data belongs to this recovery, so a server with old data stays down. That directory is outside
+# RUN_DIR, so that deleting RUN_DIR to free space never keeps a service from starting.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 require_matching_recovery_number() {
@@ -1251,8 +1255,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -1286,7 +1290,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -1308,9 +1312,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1348,10 +1352,10 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # ==== 8. Swarm ========================================================================================================
 
-# == revival.sh
+# == force-new-cluster.sh
 
-# Requires that the Swarm has kept its quorum since phase 1.
-# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
+# Exits unless the Swarm has kept its quorum since phase 1. A lost manager that returns after --force-new-cluster
+# becomes a manager again, so the Swarm can lose quorum if that machine fails a second time.
 require_swarm_quorum() {
   local counts reachable others
   load_docker_info
@@ -1359,7 +1363,7 @@ require_swarm_quorum() {
   read -r reachable others <<<"${counts}"
   if ! is_manager_majority "${reachable}" "${others}"; then
     die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
+      "run ${PREPARE_SCRIPT} again; it forces a new Swarm cluster and keeps the work done so far"
   fi
 }
 
@@ -1372,9 +1376,9 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
-# port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_swarm_force_new_cluster() {
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
+# containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
+needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
   leader=$(probe_swarm_leader) || abort
@@ -1399,21 +1403,21 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
-# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_swarm_safe_to_reinit() {
+# Exits unless it is safe to force a new Swarm cluster: autolock is off, and the disk has room for a new Raft log.
+# On an autolocked Swarm, --force-new-cluster makes Docker leave the Swarm and remove every container on the machine.
+require_safe_to_force_new_cluster() {
   local docker_root free=''
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(get_free_space "${docker_root}"); fi
   if [[ -n "${free}" ]] && ((free < 200 * 1024)); then
-    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
+    die 75 "forcing a new Swarm cluster needs 200 MB, but ${docker_root} has $((free / 1024)) MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+      'force a new Swarm cluster yourself, unless the Swarm is autolocked: docker swarm init --force-new-cluster; then run this script again'
   elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so it cannot be revived' \
+    die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
@@ -1423,8 +1427,8 @@ require_swarm_safe_to_reinit() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -1454,7 +1458,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
@@ -1492,7 +1496,7 @@ probe_swarm_leader() {
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
-# Requires that the Swarm has a leader.
+# Exits unless the Swarm has a leader.
 require_swarm_leader() {
   if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
   if [[ "${LAST_STATE}" != 'none' ]]; then
@@ -1504,15 +1508,16 @@ require_swarm_leader() {
 
 # == credentials.sh
 
-# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
+# credentials for etcdctl.
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
+# for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1529,8 +1534,8 @@ require_credentials() {
   fi
 }
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1539,7 +1544,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1586,7 +1591,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this is the script's host, and that it has the tools that every script needs.
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1675,7 +1680,7 @@ list_nat_addresses() {
   done </etc/plan-nat-addresses
 }
 
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
@@ -1715,19 +1720,19 @@ require_hairpin_nat() {
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == guards.sh
-# The guards of phases 1 to 4. Each compares the present with the restore plan, and stops the script if they differ. None
-# changes a decision: only a new check does that.
+# Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
+# differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Requires that phase 1 applied the stored plan less than an hour ago and since the last boot, that the Control Plane is
-# still stopped, that the original data is unchanged, and that nobody else is recovering. Loads the plan.
-require_plan_in_force() {
+# Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
+# is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
+require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  load_record_of_phase_1
+  load_phase_1_checkpoint
   load_restore_plan "${RUN_DIR}/restore-plan.json" "${fix}"
   if [[ "${APPLIED_PLAN}" != "${RESTORE[checksum]}" ]]; then die 78 'phase 1 has not finished on this machine' "${fix}"; fi
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
-  addresses=$(describe_addresses)
+  addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
     die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
   fi
@@ -1752,7 +1757,7 @@ lock_etcd_database() {
   fi
 }
 
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
@@ -1770,29 +1775,29 @@ probe_surviving_server() {
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
-# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this check, because a fenced host may have come back.
-# A phase that does not expose the restored data to other hosts waits only 0.3 s for a connection, because databases are
-# down meanwhile. That is too short for TCP to retransmit a lost packet, so the others wait the default time.
+# Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
+# repeats this check, because a fenced host may have come back. A phase that does not expose the restored data to other
+# hosts waits only 0.3 s for a connection, because databases are down meanwhile. That is too short for TCP to retransmit
+# a lost packet, so the other phases use the default timeout.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  survey_servers "${OTHER_SERVERS[*]}" "${seconds}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_leader_elsewhere "${RESTORE[currentRevision]:-}"; fi
+  assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then record_old_cluster_leader "${RESTORE[currentRevision]:-}"; fi
   require_no_leader
   require_no_majority 'power them off and run this script again, or return to the old cluster with rollback.sh'
   if has_started_restored_cluster; then return 0; fi
   revision=$(<"${RUN_DIR}/revision")
   require_highest_revision "${revision}"
-  if has_seen_leader_elsewhere; then
+  if has_seen_old_cluster_leader; then
     die 78 'the old cluster has had a leader since phase 1, so a replica may have taken over there' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
 }
 
-# Records that another server has a leader although this host, whose data is at the given revision, is cut off from it.
-# The operator may power that server off next, and the evidence would then be gone. A dry run records it only if it
-# is making a plan that is meant to be applied.
-record_leader_elsewhere() {
+# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
+# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
+# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
   if is_dry_run && [[ -z "${OPTIONS['--save-plan']:-}" ]] && ! can_prompt_operator; then return 0; fi
@@ -1800,8 +1805,9 @@ record_leader_elsewhere() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the plan takes this host's data for current, although a leader was seen while it was at that revision.
-has_seen_leader_elsewhere() {
+# Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
+# without this host (see record_old_cluster_leader), and the data has not advanced since.
+has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
@@ -1828,8 +1834,8 @@ load_restore_plan() {
   fi
 }
 
-# Requires that this machine has not rebooted since the check, and that less than an hour has passed since the given
-# uptime. `event` is what happened at that uptime.
+# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
+# `event` says what happened at that uptime, for the error message.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1842,7 +1848,7 @@ require_unexpired_plan() {
 }
 
 # Prints the addresses that differ from the inventory's, in the form of --moved.
-describe_addresses() {
+format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
     if has_moved "${host}"; then moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"; fi
@@ -1884,7 +1890,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -1944,9 +1950,10 @@ list_address_changes() {
 # ==== 4. Service ======================================================================================================
 
 # == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
-# waiting for a lost server, and the others here fail the second time.
+# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
+# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
+# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
+# checked here fail when they are repeated.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
@@ -1957,7 +1964,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
+# again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -2018,7 +2026,7 @@ get_original_data_dir() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on, such as ready or down.
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
@@ -2094,8 +2102,8 @@ is_file_system_responding() {
 } >/dev/null 2>&1
 
 # == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
@@ -2109,8 +2117,8 @@ list_archives() {
 }
 
 # == files.sh
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
+# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
+# this machine, or else from this host's backup archive.
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
 # was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
@@ -2125,7 +2133,8 @@ get_backup_metadata() {
 # == swarm-settings.jq
 
 # Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
+# in docker-state.json.
 jq_swarm_settings() {
   jq '
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
@@ -2173,14 +2182,14 @@ assess_quorum_from_probes() {
   result=$(
     for host in "${SERVERS[@]}"; do
       echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
+    done | jq_assess_server_probes -Rnr
   )
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Requires that no etcd listens at the former address of a server that has moved.
-# Then probes the given servers, waiting the given seconds for a connection, and decides whether quorum is lost.
-survey_servers() {
+# Exits unless etcd has stopped at the former address of every server that has moved.
+# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
   probe_etcd_servers "${servers}" "${seconds}"
@@ -2191,7 +2200,7 @@ survey_servers() {
   assess_quorum_from_probes
 }
 
-# Exits if the latest survey has found a server that has a leader, or might have one.
+# Exits if the latest probes have found a server that has a leader, or might have one.
 require_no_leader() {
   local host="${QUORUM_HOSTS%% *}"
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
@@ -2232,10 +2241,10 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
     fi
   done
 }
@@ -2245,7 +2254,7 @@ require_highest_revision() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Requires that no etcd listens at the former address of a server that has moved.
+# Exits unless etcd has stopped at the former address of every server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
 require_no_etcd_at_old_addresses() {
@@ -2319,8 +2328,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -2363,16 +2372,16 @@ probe_server_at_urls() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF, VOTERS_OF and HAS_LEADER_OF for each.
 probe_etcd_servers() {
-  local surveyed="$1" seconds="${2:-}"
+  local servers="$1" seconds="${2:-}"
   local answers host state revision voters has_leader
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=() HAS_LEADER_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(query_each_in_parallel "${surveyed}" describe_server "${seconds}")
+  if [[ -z "${servers}" ]]; then return; fi
+  answers=$(query_each_in_parallel "${servers}" describe_server "${seconds}")
   while read -r host state revision voters has_leader; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
-    # shellcheck disable=SC2034  # only the check reads it
+    # shellcheck disable=SC2034  # only check.sh reads it
     HAS_LEADER_OF["${host}"]="${has_leader}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
@@ -2417,12 +2426,12 @@ probe_api() {
 
 # ==== 6. Quorum =======================================================================================================
 
-# == assess-survey.jq
+# == assess-server-probes.jq
 
 # Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
 # reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
 # that result, and a phrase that says how many voting members can run.
-jq_assess_survey() {
+jq_assess_server_probes() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
@@ -2480,9 +2489,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
-# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
-# the nodes of those instances are about to be held again.
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files in
+# plan-recovery/holds/ can still list a hold that another host has ended. If a rollback has stopped instances, those
+# files are read too, because they list the nodes that will be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2499,9 +2508,9 @@ list_promotion_hold_files() {
   done
 }
 
-# == consequences.sh
-# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
-# script that starts it.
+# == effects.sh
+# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
+# script, and of every script that starts it.
 
 announce_held_nodes() {
   local holds="$1"
@@ -2521,7 +2530,7 @@ announce_held_node() {
 
 # == swarm/docker.sh
 
-# Prints all nodes as a JSON array.
+# Prints all Swarm nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids
@@ -2532,91 +2541,48 @@ get_nodes() {
 
 # ==== 8. Swarm ========================================================================================================
 
-# == gossip.sh
-# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
-# databases off from those on other hosts for up to 90 s.
-#
-# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
-# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
-# announcement.
-
-# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
-# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
-mute_gossip() {
-  if ! has_port_routing_rule_support; then return 0; fi
-  EXIT_HOOKS+=(unmute_gossip)
-  if is_gossip_muted; then return 0; fi
-  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
-  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
-}
-
-# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
-# port, and would drop every packet.
-has_port_routing_rule_support() {
-  local release
-  release=$(uname -r) || abort
-  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
-  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
-}
-
-unmute_gossip() {
-  if ! is_gossip_muted; then return 0; fi
-  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
-  run ip rule del pref 1 ipproto udp sport 7946 blackhole
-  HAS_MUTED_GOSSIP='no'
-}
-
-# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
-# earlier script that was killed may have left the rule behind.
-is_gossip_muted() {
-  local rules
-  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
-  [[ "${rules}" == *7946*blackhole* ]]
-}
-
-# == revival.sh
+# == force-new-cluster.sh
 
 require_no_other_recovery_in_swarm() {
-  local own_node marks
+  local own_node recoveries
   own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+  recoveries=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
+  if [[ -n "${recoveries}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${recoveries}" \
       'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
   fi
 }
 
-# Prints the options of "docker swarm init" with which a revived Swarm keeps its network settings, separated by spaces.
-list_revival_options() {
+# Prints the options that make "docker swarm init --force-new-cluster" keep the Swarm's network settings, on one line.
+list_force_new_cluster_options() {
   local docker_root="$1"
   local address interface
   address=$(get_docker_info .Swarm.NodeAddr)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
   interface=$(get_address_behind_nat "${address}")
   {
-    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+    jq_force_new_cluster_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Docker keeps the rest
   } | paste -sd ' '
 }
 
-# Makes this machine the only manager. `option_list` is from list_revival_options.
-revive_swarm() {
+# Makes this machine the Swarm's only manager. `option_list` is the output of list_force_new_cluster_options.
+force_new_swarm_cluster() {
   local docker_root="$1" option_list="$2"
-  local is_revived='yes'
+  local is_forced='yes'
   local -a settings
   read -ra settings <<<"${option_list}"
   # When: the Swarm has other nodes that may have survived
   if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
-  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # The command is not retried: even after a timeout it may still take effect, and a second run would restart the
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
-    is_revived='no'
+    warn "could not force a new Swarm cluster: $(<"${SCRATCH}/output")"
+    is_forced='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
     || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
@@ -2627,7 +2593,7 @@ systemctl restart docker, then run this script again. The last resort is a new S
   unmute_gossip
   # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
   # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
+  if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
 # Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
@@ -2666,6 +2632,49 @@ get_source_address() {
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
 }
 
+# == gossip.sh
+# Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
+# those on other hosts for up to 90 s.
+#
+# That command restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try
+# to reconnect only once a minute to a node that has left, but every second to one that has just stopped answering. So a
+# routing rule drops the announcement.
+
+# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
+# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
+mute_gossip() {
+  if ! has_port_routing_rule_support; then return 0; fi
+  EXIT_HOOKS+=(unmute_gossip)
+  if is_gossip_muted; then return 0; fi
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during --force-new-cluster)
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
+# port, and would drop every packet.
+has_port_routing_rule_support() {
+  local release
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
+}
+
+unmute_gossip() {
+  if ! is_gossip_muted; then return 0; fi
+  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
+  run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
+}
+
+# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
+# earlier script that was killed may have left the rule behind.
+is_gossip_muted() {
+  local rules
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
+}
+
 # == settings.sh
 
 get_swarm_setting() {
@@ -2680,12 +2689,12 @@ get_address_behind_nat() {
   if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
 }
 
-# == revival-addresses.jq
+# == force-new-cluster-addresses.jq
 
 # Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
 # the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
 # node that listened on all addresses listens on $interface instead.
-jq_revival_addresses() {
+jq_force_new_cluster_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
     | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
@@ -2752,18 +2761,18 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs the check or a script in rare/. These share the scratch directory of the phase, so that a backup is opened, and
-# its key asked for, only once.
-run_part_of_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
+# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
+# that a backup is extracted, and the operator is asked for its key, only once.
+run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Has a script in rare/ take one of its steps, or list that step in a dry run.
+# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
 run_rare_step() {
   local name="$1" step="$2"
-  run_part_of_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
+  run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
 # An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
@@ -2773,56 +2782,6 @@ stop_child_scripts() {
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
-}
-
-# == consequences.sh
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
-
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
-# `effect` must have every value that `description` names.
-announce_planned_effect() {
-  local subject="$1" effect="$2" description="$3"
-  if is_dry_run; then
-    add_to_summary "Consequence: ${subject} ${effect} ${description}"
-  elif ! has_operator_confirmed_script; then
-    return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
-    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
-  else
-    exit_to_confirm_again "${subject} ${description}"
-  fi
-}
-
-# Makes recover.sh repeat the dry run and its prompt.
-exit_to_confirm_again() {
-  local change="$1"
-  info "This has changed since you confirmed: ${change}"
-  request_prompt_for_option --confirm ''
-  exit 75
-}
-
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
-has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
-}
-
-# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible_effect() {
-  local effect="$1"
-  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
-}
-
-# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
-# `show`, and --status omits them.
-print_dry_run_detail() {
-  local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -2842,20 +2801,20 @@ has_any_file() {
   return 1
 }
 
-# Requires that the data is writable, and has no symlink or mount point in it.
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_movable_etcd_data() {
-  local path obstacles
+  local path blockers
   local -a renamed=(etcd certificates generated.config.json)
-  obstacles=$(
+  blockers=$(
     for path in "${renamed[@]}"; do
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_mounts_blocking_rename
   )
-  if [[ -n "${obstacles}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
       'replace it with a real directory or file holding the same data'
   fi
   for path in . "${renamed[@]}"; do
@@ -2897,15 +2856,65 @@ has_generated_config() {
   [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
 }
 
+# == effects.sh
+# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
+# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
+# that the operator has not confirmed.
+
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
+# confirmed, so `effect` must include every value that `description` mentions.
+announce_planned_effect() {
+  local subject="$1" effect="$2" description="$3"
+  if is_dry_run; then
+    add_to_summary "Effect: ${subject} ${effect} ${description}"
+  elif ! has_operator_confirmed_script; then
+    return 0
+  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
+  else
+    exit_to_confirm_again "${subject} ${description}"
+  fi
+}
+
+# Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
-# start than the flush takes.
+# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
+# jq would take longer than writing the event to disk.
 record_event() {
   local kind="$1" fields=("${@:2}")
   local field value event="{\"event\":\"${kind}\""
@@ -2918,8 +2927,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
-# that is refused, records nothing.
+# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
+# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
 record_events() {
   local events="$1"
   local event
@@ -2927,20 +2936,20 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # The colon after the script's name tells an event from a message that happens to look like one.
+  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # An error may quote the rows of a database, and more people can read syslog than this log.
+  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
-# a variable would miss the changes of subshells.
+# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
+# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # == failures.sh
@@ -3004,8 +3013,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -3044,8 +3053,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -3105,7 +3114,7 @@ measure_file_system() {
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already started it. The process
 # is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
@@ -3132,8 +3141,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
-# is asking, so that the script gives up its lock.
+# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
+# prompting process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -3193,8 +3202,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -3207,7 +3216,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -3219,8 +3228,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -3231,8 +3240,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -3284,8 +3293,8 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -3299,8 +3308,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -3318,8 +3327,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -3348,8 +3357,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -3361,8 +3370,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -3514,7 +3524,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -3554,9 +3564,9 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
-require_no_open_question() {
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi
@@ -3580,7 +3590,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -3597,12 +3607,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -3615,13 +3625,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -3651,11 +3662,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -3793,7 +3804,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -3801,7 +3812,7 @@ require_commands() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -3828,8 +3839,8 @@ require_base_tools() {
 
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -3873,7 +3884,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  print_review_section_title # the last step may have started another script
+  print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
@@ -3893,7 +3904,7 @@ step() {
   fi
 }
 
-# The dry run of a step of another script only adds its own steps to that script's list.
+# Prints the steps for a dry run. A child script prints no heading, because its steps are part of its parent's list.
 show_steps() {
   if is_step_of_another_script; then
     apply
@@ -3928,13 +3939,13 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
-# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
+# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
 assess_planned_effects() {
-  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
-    describe_consequences
+    describe_effects
   fi
 }
 
@@ -3959,7 +3970,7 @@ move_log_to_disk() {
 end_run() {
   local status="$1"
   local changes errors
-  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
 }
@@ -3975,11 +3986,11 @@ begin_run() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
-  # shellcheck disable=SC2034  # the check records no events
+  # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
@@ -3988,7 +3999,7 @@ begin_run() {
 
   find_terminal_relay
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -4055,7 +4066,7 @@ lock_and_enter_data_dir() {
   LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
-    require_no_open_question
+    require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -4072,7 +4083,7 @@ umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
-TARGET=''             # the host that the script acts on, unless that is its own
+TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

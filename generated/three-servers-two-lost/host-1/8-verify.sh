@@ -8,13 +8,13 @@
 # Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
 # and reads no application table. If a promotion is unfinished, it starts databases/promote.sh.
-# If a node may have missed something, it starts databases/repair.sh.
+# If a database node may have missed commits, it starts databases/repair.sh.
 # Cannot be undone: finishing a pending promotion changes where its subscriptions resume.
 #
 # Options:
 #   --apply   make the changes
-#   --approve ID,ID   take these choices of a repair plan
-#   --accept ID,ID   record that a database is to stay in need of repair or at risk, as the table has shown it with this ID
+#   --approve ID,ID   approve these choices of a repair plan
+#   --accept ID,ID   accept that a database needs repair or is at risk; the table of databases shows the ID
 #   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
 #   --no-repair   compare rows and report, but change none
 #   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
@@ -42,7 +42,7 @@
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @run_verification_query_round:15
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
@@ -51,7 +51,7 @@
 #       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
 #       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
 #   restart_hosts:
-#       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
+#       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its start guard)  @restart_hosts:13
 #   finish_recovery:
 #       docker node update --label-rm plan.recovery <node>  @clear_recovery_in_progress:5
 #   save_recovery_status_to_etcd:
@@ -77,10 +77,10 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @run_verification_actions:10
 #       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @accept_schema_differences:6
-#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @mark_approval_ids_used:10
+#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @record_approval_ids_as_applied:10
 #       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_spock_apply_worker:9
 #       etcdctl put plan-recovery/timelines/<node>/<timeline>  [rarely, if Patroni has failed over by itself]  @record_checked_timeline:6
-#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]  @mark_approval_ids_used:10
+#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]  @record_approval_ids_as_applied:10
 #       etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]  @save_acceptance:8
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -176,7 +176,7 @@ readonly -a CHANGES=(
   'preflight|||  docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]'
   'preflight|||  docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]'
   'preflight|||  docker exec --interactive <container> sh -c ...  (puts the superuser'\''s certificates into that service'\''s memory)  [if the database has no instance on this host]'
-  'restart_hosts|||  docker service update --force ... %{SERVICE_OF[%{host}]}  (restarts it, and removes its gate)'
+  'restart_hosts|||  docker service update --force ... %{SERVICE_OF[%{host}]}  (restarts it, and removes its start guard)'
   'finish_recovery|||  docker node update --label-rm plan.recovery <node>'
   'save_recovery_status_to_etcd|||  etcdctl put plan-recovery/incident ...'
   'verify_databases|||  psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)'
@@ -207,7 +207,7 @@ declare IRREVERSIBLE='finishing a pending promotion changes where its subscripti
 preflight() {
   require_host_and_etcd_credentials
   require_restored_cluster
-  load_host_entries
+  load_host_records
   detect_new_client_addresses "${HOST_STATES}"
   load_voters
   require_valid_repair_options
@@ -258,7 +258,7 @@ apply() {
   step '8.4 Save the result of verification in etcd' record_verification_result
 }
 
-describe_consequences() {
+describe_effects() {
   local host
   for host in "${RESTARTS[@]}"; do
     announce_planned_effect "${host}" restarts 'restarts its Control Plane, one host at a time. Postgres keeps running'
@@ -267,7 +267,8 @@ describe_consequences() {
   announce_planned_effect databases verified 'are verified. No row changes unless you confirm a plan for it'
 }
 
-# Adds this host to RESTARTS if that is the way to make Patroni ask for the etcd members: see etcd-members.sh.
+# Adds this host to RESTARTS if a restart of its Control Plane is the quickest way to make Patroni reload the list of
+# etcd members: see should_restart_for_patroni.
 select_restart_for_patroni() {
   local policy='rolling'
   if [[ "${policy}" == 'none' ]] || is_one_of "${HOST}" "${RESTARTS[@]}"; then return 0; fi
@@ -277,7 +278,7 @@ select_restart_for_patroni() {
 record_verification_result() {
   local verdict
   verdict=$(format_verification_result)
-  # Once etcd has the result, a later run has nothing to do and logs nothing. So the log gets the result first.
+  # Log the result before saving it in etcd. Once it is saved, a rerun has nothing to do, and would never log it.
   record_event verified
   save_recovery_status_to_etcd "${verdict}"
 }
@@ -293,10 +294,10 @@ format_verification_result() {
 has_finished_cluster_steps() {
   if ((${#RESTARTS[@]} > 0)) || is_stack_file_update_unsaved; then return 1; fi
   if ! has_finished_job "${RUN_DIR}" "${JOB}" || is_inventory_update_unsaved; then return 1; fi
-  [[ -z "${INCIDENT}" ]] || is_verified "${INCIDENT}" # earlier releases kept no record
+  [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases kept no record
 }
 
-# Requires that verifying again finds something to record, to restart or to compare.
+# Exits unless verifying the databases again gives a new result, or finds something to restart or to compare.
 exit_if_verified() {
   local verdict
   REPORTS=$(assess_databases)
@@ -313,22 +314,22 @@ exit_if_verified() {
   exit_already_done
 }
 
-# Requires that no server outside the restored cluster is running the old one.
+# Exits unless the old cluster has stopped on every server that is outside the restored cluster.
 require_no_old_cluster() {
-  local found serving silent
+  local found serving unknown
   found=$(probe_old_cluster "${VOTERS[*]}" 1.3)
   if [[ -z "${found}" ]]; then return 0; fi
-  serving=$(sed -n 's/ serving$//p' <<<"${found}" | paste -sd ' ')
-  silent=$(sed -n 's/ unknown$//p' <<<"${found}" | paste -sd ' ')
+  serving=$(select_servers_in_state serving <<<"${found}")
+  unknown=$(select_servers_in_state unknown <<<"${found}")
   if [[ -n "${serving}" ]]; then
     die 78 "split brain: the old cluster is running on ${serving}" 'run bash recover.sh there now, or power them off'
-  elif [[ -n "${silent}" ]]; then
-    die 75 "could not tell whether the old cluster is running on ${silent}" \
+  elif [[ -n "${unknown}" ]]; then
+    die 75 "could not tell whether the old cluster is running on ${unknown}" \
       'run bash recover.sh there, or power it off; then run this script again'
   fi
 }
 
-# Requires that every server that has not been removed is a voting member again.
+# Exits unless every server that has not been removed is a voting member again.
 require_servers_rejoined() {
   local host offer removed=''
   for host in "${HOSTS[@]}"; do
@@ -350,7 +351,7 @@ verify_cluster() {
   require_healthy_hosts
 }
 
-# Requires that every registered host is healthy.
+# Exits unless every registered host is healthy.
 require_healthy_hosts() {
   local -a registered
   mapfile -t registered <<<"${REGISTERED_HOSTS}"
@@ -382,9 +383,10 @@ report_cluster() {
 
 # == changes.sh
 
-# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
-# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
-# one step omits its conditions, because a dry run shows a step only when they are met.
+# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
+# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
+# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
+# only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -430,14 +432,15 @@ fill_in_variables() {
 # == etcd-members.sh
 # Makes sure that every running Patroni knows the etcd members that have joined since the restore.
 #
-# Problem: Patroni asks the restored etcd for its members while the recovery host is the only one, and keeps that list
-# for ten TTLs. Neither a reload nor a new patroni.yaml changes it. If the recovery host fails in that time, primaries
+# Patroni asks the restored etcd for its members while the recovery host is the only member, and caches that list for
+# ten TTLs. Neither a reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries
 # step down although etcd has quorum.
-# Remedy: Patroni asks again as soon as the member that it is connected to refuses a connection. So the scripts restart
-# the recovery host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but
-# its member key shows that it has reconnected after the restart: see leases.sh.
+# Patroni does refresh the list as soon as its etcd member refuses a connection. So the scripts restart the recovery
+# host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but its member key
+# shows that it has reconnected after the restart: see leases.sh.
 
-# Saves the voting members. The file's time says since when there have been no others.
+# Saves etcd's voting members to a file if they have changed, so that the file's age shows how long Patroni has had to
+# learn of them.
 record_voting_members() {
   local voters
   voters=$(list_voting_members | sort) || die_etcd_unreadable
@@ -486,19 +489,19 @@ get_running_task() {
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Restarts hosts together, once every voter is healthy.
+# Restarts the Control Planes of the given hosts at the same time, once every etcd voting member is healthy.
 restart_hosts() {
   local host
   local -A old_task_of=()
   for host in "$@"; do
-    require_ready_node "${host}"
+    require_ready_swarm_node "${host}"
     old_task_of["${host}"]=$(get_running_task "${SERVICE_OF["${host}"]}")
   done
   require_healthy_voters
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
     create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
-    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
+    # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its start guard)
     update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
@@ -512,7 +515,7 @@ restart_hosts() {
 
 # Refuses to restart a host whose Swarm node is not ready. If Docker there has stopped trying to reconnect, the
 # container keeps running, but Swarm could not start a replacement.
-require_ready_node() {
+require_ready_swarm_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
     ready probe_service_node "${SERVICE_OF["${host}"]}"; then
@@ -534,15 +537,15 @@ probe_new_task() {
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
 # State in plan-recovery/, on disk or in etcd: machine-id
 
-# == swarm/gate.sh
+# == swarm/start-guard.sh
 
-# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
-# with old data), also removes the gate and restores the original settings.
+# Updates a Swarm service with the given options. If the service has a start guard (the bind mount that keeps it from
+# starting with old data), also removes the guard and restores the original settings.
 update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
@@ -567,7 +570,7 @@ update_and_unblock_service() {
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+# Like wait_for, but on a timeout reports the service's own error if it has failed, because waiting longer is useless.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
@@ -608,11 +611,11 @@ clear_recovery_in_progress() {
 
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
 #                                     the operator's decision to replace or retire that host: see decisions.sh
 #   checked                           the hosts have passed verification, but the databases have not yet
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
 
 save_recovery_status_to_etcd() {
   local record="$1"
@@ -663,8 +666,8 @@ verify_databases() {
   require_healthy_databases "${REPORTS}"
 }
 
-# Checks each database, and prints a JSON report with its status and problems. If the restored data may be out of
-# date, that includes databases that are deployed but missing from it.
+# Checks each database, and prints a JSON report with its status and problems. If the restored etcd data may be out of
+# date, also reports the databases that are deployed but missing from that data.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
@@ -675,7 +678,7 @@ assess_databases() {
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
     advice=$(describe_unknown_database "${database}")
-    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
+    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, blocker: "not in backup", $advice}' \
       | jq_assess_database -sc
   done
 }
@@ -715,8 +718,8 @@ check_databases_until_stable() {
   echo "${reports}"
 }
 
-# Checks each database once, and prints its report. All of the checks receive the same context: {etcd, run}, which has
-# the etcd records and this run's options, followed by the reports of the previous attempt.
+# Checks each database once, and prints its report. `records` has the etcd keys that the checks need, and `earlier` has
+# the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters unknown_for restart context batch failed='' source=''
@@ -744,7 +747,7 @@ inspect_database() {
     echo "${report}"
   else
     log "Could not inspect database ${database}. The facts so far: ${facts//$'\n'/ }"
-    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"failed\"}"
+    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"blocker\": \"failed\"}"
   fi
 }
 
@@ -773,7 +776,8 @@ run_verification_actions() {
   done <<<"${actions}"
 }
 
-# Once a comparison has covered all tables, its verdict keeps track of any difference, and the failovers are dealt with.
+# Records Patroni's failovers as checked once all tables have been compared, so that they do not trigger another
+# comparison. Any difference that was found stays in the comparison's saved result.
 record_compared_failovers() {
   local keys key
   keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")
@@ -790,30 +794,30 @@ record_compared_failovers() {
 # inspect_databases.
 gather_database_facts() {
   local database="$1" context="$2"
-  local description selection name baseline facts round answers='' bulk notes='' silent
+  local description selection name saved_metadata facts round answers='' bulk notes='' silent
   if ! description=$(get_database "${database}"); then
-    echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+    echo "{\"id\": \"${database}\", \"blocker\": \"unreadable\"}"
     return
   fi
   if [[ -e "plan-recovery/repairs/${database}" ]]; then
     notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
   fi
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
-  { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
-  # --skip-verification never applies to the check that lets a new node open to clients.
+  { read -r name && read -r saved_metadata && read -r facts; } <<<"${selection}"
+  # --skip-verification applies only to the final verification, not to the check before a new node is opened to clients.
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}" && is_true '.run.purpose == "verdict"' <<<"${facts}"; then
-    echo "${facts}" '{"obstacle": "skipped"}'
+    echo "${facts}" '{"blocker": "skipped"}'
     return
   elif ! can_query_database - <<<"${description}"; then
-    echo "${facts}" '{"obstacle": "elsewhere"}'
+    echo "${facts}" '{"blocker": "elsewhere"}'
     return
   fi
 
   for round in states probes arrivals; do
     answers+=$(run_verification_query_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
   done
-  baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
-  selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
+  saved_metadata=$(base64 -d <<<"${saved_metadata}" | gzip -cdf) || return
+  selection=$(jq_merge_answers -nc <<<"${saved_metadata:-null} ${facts} ${answers}") || return
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
   compare_node_metadata_and_schemas "${database}" "${bulk}" || return
@@ -832,7 +836,7 @@ run_verification_query_round() {
     case "${subject}" in
       state) sql="${SQL_INSTANCE_STATE}" ;;
       readiness) sql="${SQL_INSTANCE_READINESS}" ;;
-      spock) sql="${SQL_NODE_PROFILE}" ;;
+      spock) sql="${SQL_REPLICATION_METADATA}" ;;
       progress | received) sql="${SQL_PROGRESS}" ;;
       sync_event)
         # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
@@ -882,9 +886,10 @@ diagnose_unresponsive_instances() {
 # == postgres.sh
 # Runs SQL on the Postgres instances of a database.
 
-# Like query_with_timeout, but repeats the statements while the connection to the instance in RECONNECT_TO fails, until
-# the deadline RECONNECT_UNTIL. A promotion sets both variables: its statements are safe to repeat, a network that has
-# just come back can drop connections for several seconds, and the node accepts no writes until they have succeeded.
+# Like query_with_timeout, but if the instance is the one named in RECONNECT_TO, retries after a failed connection until
+# the deadline RECONNECT_UNTIL. Those variables are set only during a promotion, whose statements are safe to repeat.
+# The retries matter there, because a network that has just come back can drop connections for several seconds, and the
+# node accepts no writes until the statements have succeeded.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -899,9 +904,9 @@ query_with_reconnect() {
 }
 
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
-# Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
-# {SUBJECT: ANSWER}}, leaving out the queries that have failed. Connecting takes longer than a query, so each instance
-# gets a single session, and the sessions run in parallel.
+# Postgres, and then three for each query: the INSTANCES to run it on, a LABEL for its result, and the SQL. Prints
+# {INSTANCE: {LABEL: RESULT}}, leaving out the queries that have failed. Connecting takes longer than a query, so each
+# instance gets a single session, and the sessions run in parallel.
 ask_instances() {
   local index instances answers
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
@@ -909,8 +914,8 @@ ask_instances() {
   echo "{${answers}}"
 }
 
-# Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
-# prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
+# Runs one instance's queries in a single psql session, and prints "INSTANCE": {LABEL: RESULT}. psql is told to print
+# "answer LABEL HAS_FAILED" after each result. That output is parsed with awk, because jq garbles long lines of raw
 # input.
 run_queries_in_one_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
@@ -989,9 +994,9 @@ get_psql_container() (
   echo "${container}"
 )
 
-# Prints the container of the client service, an idle Swarm service in which this script runs psql. The service is
-# started if necessary, and is removed when this script exits. If it has failed to start once, later calls print nothing
-# instead of trying again.
+# Prints the container of an idle Swarm service in which this script can run psql. The service is started if necessary,
+# and is removed when this script exits. If it has failed to start once, later calls print nothing instead of trying
+# again.
 ensure_psql_service() {
   local database="$1" instance="$2"
   local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
@@ -1080,13 +1085,13 @@ remove_own_psql_services() {
 # State in plan-recovery/, on disk or in etcd: approvals, began, repairs, timelines, verdicts
 
 # == losses.sh
-# A loss records which commits a node has missed from another node, the origin. Its times are commit times on the
-# origin's clock, in seconds. There are two forms:
+# A `loss` is a JSON object that says which commits a node has missed from another node, the origin. Its times are
+# commit times on the origin's clock, in seconds. It has one of two forms:
 #   {node, origin, after, before}    the origin's commits between these two times
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# Saves a warning that rows may be missing (a "repair note"), for cases that comparing the nodes cannot reveal.
-# Verification repeats the warning until the operator deletes its file. The timestamp makes the warning count as new,
+# Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
+# tables, and verification repeats it until the operator deletes its file. The timestamp makes the warning count as new,
 # even if the rows were already compared after an identical earlier one.
 save_missing_rows_warning() {
   local database="$1" note="$2"
@@ -1099,9 +1104,10 @@ save_missing_rows_warning() {
 # ==== 16. Verification ================================================================================================
 
 # == acceptance.sh
-# A database that needs a repair or is at risk keeps recover.sh from exiting with 0, until the operator corrects or
-# accepts what was found. An acceptance covers only the findings that were shown with its ID. It ends with the finding
-# or with the recovery, so the same finding counts again if it comes back.
+# recover.sh does not exit with 0 while verification finds that a database needs a repair or is at risk. The operator
+# can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
+# An acceptance expires when the finding disappears or the recovery ends, so a finding that comes back is reported
+# again.
 
 save_changed_acceptances() {
   local changed report
@@ -1118,15 +1124,16 @@ save_changed_acceptances() {
 
 # == credentials.sh
 
-# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+# Exits unless this machine is the host that the script is meant for, and has that host's etcd credentials. Exports the
+# credentials for etcdctl.
 require_host_and_etcd_credentials() {
   require_expected_host_and_tools
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
+# for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1143,8 +1150,8 @@ require_credentials() {
   fi
 }
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1153,7 +1160,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1200,7 +1207,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this is the script's host, and that it has the tools that every script needs.
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1233,7 +1240,7 @@ require_machine_id() {
   fi
 }
 
-# Prints the given advice to remove a host, unless the host's original machine is known to be still running.
+# Prints `advice`, a suggestion to remove a host, unless the host's original machine is known to be still running.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
@@ -1241,12 +1248,12 @@ print_host_removal_advice() {
 
 # Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
 # address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the same node in the orchestrator, a listening etcd, or an initialized API.
+# would lack: the original Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_if_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
+  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then
     return 0
   fi
   is_listening "${api_url}" 1.3 || return
@@ -1273,7 +1280,7 @@ list_nat_addresses() {
   done </etc/plan-nat-addresses
 }
 
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
@@ -1308,15 +1315,15 @@ require_hairpin_nat() {
 
 # == run-directory.sh
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -1330,26 +1337,28 @@ is_recovery_of_this_bundle() {
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
+get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
+  if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
       "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   require_matching_recovery_number
 }
 
+# Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
 require_accepted_login() {
   local error="$1"
   if is_login_denied "${error}"; then
@@ -1368,10 +1377,10 @@ require_matching_recovery_number() {
 }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, VOTERS
+# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS, VOTERS
 
 # == etcd-client.sh
 
@@ -1391,7 +1400,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
 add_time_for_name_lookup() {
   local seconds="$1"
   if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
@@ -1401,7 +1411,7 @@ add_time_for_name_lookup() {
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
+# Prints `healthy`, or why a server's etcd is not. This checks the same as `etcdctl endpoint health`, without a login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -1446,7 +1456,7 @@ report_fault_tolerance() {
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
+# by looking for the key of this host's own record.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1482,7 +1492,7 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints the body of a successful GET on the recovery host, or fails.
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
 api_get() {
   local path="$1"
   api_request 15 -f "${RECOVERY_API}${path}"
@@ -1521,21 +1531,21 @@ probe_api() {
   esac
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
 # of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
+read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   detect_new_server_addresses "${HOST_STATES}"
 }
 
-load_host_entries() {
-  if ! read_host_entries; then
+load_host_records() {
+  if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
@@ -1608,7 +1618,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -1659,8 +1669,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
-# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
+# its new address is already known, the API's address for it is ignored, because that may still be the old one.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -1757,7 +1767,7 @@ load_voters() {
   mapfile -t VOTERS <<<"${listing}"
 }
 
-# Requires that every voting member is healthy.
+# Exits unless every voting member is healthy.
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
     die_timed_out "${LAST_STATE}" \
@@ -1812,8 +1822,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -1854,13 +1864,19 @@ probe_server_at_urls() {
   fi
 }
 
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
 # ==== 11. Rows ========================================================================================================
 
 # == repair-script.sh
 # Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
 # databases start it through these functions.
 
-# Requires that the options for row repair name only databases that exist.
+# Exits unless the options for row repair name only databases that exist.
 # Otherwise a misspelled database name would silently leave that database's rows unrepaired.
 require_valid_repair_options() {
   local flag choices choice
@@ -1896,13 +1912,13 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-# Prints the databases that --restore-database has named. The API does not list such a database until its restore has
-# created it again.
+# Prints the databases that the operator has asked to restore from their backups, with --restore-database. They are read
+# from etcd, because the API does not list such a database between its deletion and its restore.
 list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
-# Requires that a database named in an option exists, or is waiting to be restored from its backups.
+# Exits unless a database named in an option exists, or is waiting to be restored from its backups.
 require_known_database() {
   local database="$1" option="$2"
   local known requested
@@ -1982,23 +1998,85 @@ list_stopped_instances() {
 
 # Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
 # the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that accepts connections but does not answer.
+# `HOST unknown` for each that may have one.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
-  local host outsiders=''
+  local host state answers found outsiders=''
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
   done
-  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
+  if [[ -z "${answers}" ]]; then return 0; fi
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
+  if [[ -z "${found}" ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
+  while read -r host state; do
+    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+  done <<<"${found}"
 }
 
-probe_server_outside_cluster() {
-  local seconds="$1" host="$2"
-  local state voters
-  state=$(probe_server "${host}" "${seconds}") || return
-  if ! is_one_of "${state}" serving unknown; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
-  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
+select_servers_in_state() {
+  local state="$1"
+  sed -n "s/ ${state}\$//p" | paste -sd ' '
+}
+
+# == find-old-cluster.jq
+
+# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
+# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+jq_find_old_cluster() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
+    # servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
+    # `reportsNoLeader` if it has said that it has no leader.
+
+    # Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
+    # $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
+    # either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
+    def find_other_cluster($cluster):
+      map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
+        else .id | IN($cluster.voters[]) | not end))
+      | ids_in("serving", "running", "unknown") as $up
+      | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
+        def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
+      {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
+    [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
+      | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
+    | find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
 }
 
 # ==== 2. Addresses ====================================================================================================
@@ -2006,7 +2084,7 @@ probe_server_outside_cluster() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Requires that no etcd listens at the former address of a server that has moved.
+# Exits unless etcd has stopped at the former address of every server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in
 # the old cluster.
 require_no_etcd_at_old_addresses() {
@@ -2035,7 +2113,7 @@ require_no_etcd_at_old_addresses() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on, such as ready or down.
+# Prints the state of the Swarm node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
@@ -2055,7 +2133,7 @@ probe_node() {
 
 # If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
 # machine is up. Otherwise fails.
-describe_if_node_ready() {
+describe_if_swarm_node_ready() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
@@ -2065,8 +2143,8 @@ describe_if_node_ready() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -2096,7 +2174,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_docker_info() {
@@ -2125,7 +2203,7 @@ probe_swarm_leader() {
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
-# Requires that the Swarm has a leader.
+# Exits unless the Swarm has a leader.
 require_swarm_leader() {
   if poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then return 0; fi
   if [[ "${LAST_STATE}" != 'none' ]]; then
@@ -2137,7 +2215,7 @@ require_swarm_leader() {
 
 # ==== 8. Swarm ========================================================================================================
 
-# == revival.sh
+# == force-new-cluster.sh
 
 # Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
 has_too_few_managers() {
@@ -2148,11 +2226,11 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+# Exits unless the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
 require_working_swarm() {
   if has_started_restored_cluster && has_too_few_managers; then
     die 75 'the Swarm has lost its quorum again' \
-      'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
+      'start its other managers, or wait a minute and run recover.sh again, which will force a new Swarm cluster'
   fi
   require_swarm_leader
 }
@@ -2175,9 +2253,9 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that Docker's overlay networking is not down.
-# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
-# host's network and works, but the databases on this host are cut off from all others.
+# Exits unless Docker's overlay networking is up, if that can be checked.
+# After --force-new-cluster, Docker's network agent sometimes never starts again (moby/moby#36860). The Control Plane
+# still works, because it uses the host's network, but the databases on this host are cut off from all others.
 require_overlay_networking() {
   if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
     die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
@@ -2216,8 +2294,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -2251,7 +2329,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -2273,9 +2351,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2302,10 +2380,10 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 # == restart.sh
 
 # Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
-# host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
-# restarted under any policy, because Swarm cannot remove a mount without a restart.
-# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster. It
-# skips this host too if all other servers are new, because then no server from the old cluster has rejoined.
+# host last. A server whose service still has a start guard (the bind mount that kept it from starting with old data) is
+# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
+# that joined as a new host, because that server has never seen the old cluster. It skips this host too if all other
+# servers are new, because then no server from the old cluster has rejoined.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
@@ -2330,13 +2408,14 @@ select_hosts_to_restart() {
   done
 }
 
+# Succeeds if any host has been selected for a restart, or has already been restarted in this recovery.
 has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # ==== 4. Service ======================================================================================================
 
-# == swarm/gate.sh
+# == swarm/start-guard.sh
 
-# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
+# Prints the restart delay that a service had before it got a start guard, or nothing if it has no start guard.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
@@ -2352,9 +2431,10 @@ get_deployed_hosts() {
 }
 
 # == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
-# waiting for a lost server, and the others here fail the second time.
+# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
+# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
+# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
+# checked here fail when they are repeated.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
@@ -2365,7 +2445,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
+# again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -2449,6 +2530,7 @@ assess_stack_file() {
   if [[ "${CORRECTED_STACK}" == "$(<"${STACK_PATH}")" ]]; then CORRECTED_STACK=''; fi
 }
 
+# Succeeds if the stack file needs corrections, and STACK_PATH.corrected does not have them yet.
 is_stack_file_update_unsaved() {
   local file="${STACK_PATH}.corrected"
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
@@ -2542,27 +2624,28 @@ get_seconds_until_members_are_known() {
   echo "$((age < lifetime ? lifetime - age : 0))"
 }
 
-# Fails if no list of members can be too short, however old it is. Without a restore, every list has a majority of the
-# members, and fewer than three members survive no failure anyway.
-# A Patroni that the recovery host's restart has not disturbed is connected to another member, and so knows two. That is
-# enough for the one failure that up to four members survive. In a larger cluster, every member must have restarted.
+# Succeeds if a running Patroni may have cached too few etcd members to survive the next failure. That can happen only
+# after a restore, and matters only with three or more members.
+# Three or four members survive one failure, so Patroni needs to know two. It does once the recovery host has restarted:
+# it has then either refreshed its list, or was connected to a second member. With five or more members, every member
+# must have restarted.
 may_patroni_lack_members() {
   local voters="$1"
   local host
   local -a members
   mapfile -t members <<<"${voters}"
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || ! has_marker_file started || ((${#members[@]} < 3)); then return 1; fi
-  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # an earlier release has verified it
+  if ! has_marker_file voters && is_recovery_in_state finished; then return 1; fi # finished by an earlier release
   if ! are_voters_recorded "${voters}"; then return 0; fi
   if ((${#members[@]} < 5)); then members=("${HOST}"); fi
   for host in "${members[@]%% *}"; do
-    if [[ "${RUN_DIR}/voters" -nt "${RUN_DIR}/restarted.${host}" ]]; then return 0; fi # also if it has never restarted
+    if [[ "${RUN_DIR}/voters" -nt "${RUN_DIR}/restarted.${host}" ]]; then return 0; fi # or it has never restarted
   done
   return 1
 }
 
-# Succeeds if restarting this host's Control Plane is the way to make Patroni ask for the members. A restart and the
-# check of the leases take about a minute, so a shorter wait is better.
+# Succeeds if this host's Control Plane should be restarted to make Patroni refresh its cached list of etcd members. A
+# restart and the checks after it take about a minute, so if the list expires sooner, it is faster to wait.
 should_restart_for_patroni() {
   local voters remaining
   if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi
@@ -2594,8 +2677,8 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
+# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
@@ -2608,6 +2691,7 @@ read_etcd_database_state() {
   printf '%s\n' "${records}"
 }
 
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -2629,11 +2713,11 @@ get_record() {
 
 # == decode-records.jq
 
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
-# the creation time in its quarantine record matches the instance's own.
+# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
+# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
+# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
+# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2658,7 +2742,7 @@ jq_decode_records() {
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
 # Succeeds if no host has been restored, removed or added since the last verification.
-is_verified() {
+is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
@@ -2675,6 +2759,7 @@ get_inventory_with_new_addresses() {
   if has_any_address_changed && [[ -f "${file}" ]]; then replace_former_addresses . <"${file}"; fi
 }
 
+# Succeeds if addresses have changed, and plan-recovery/inventory.json does not have the new ones yet.
 is_inventory_update_unsaved() {
   local corrected file='plan-recovery/inventory.json'
   corrected=$(get_inventory_with_new_addresses) || abort
@@ -2688,9 +2773,9 @@ is_inventory_update_unsaved() {
 # after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
 # disappears from etcd when its lease expires.
 
-# Prints how many seconds to wait until a Patroni member key in etcd proves that its Patroni is connected. A Patroni can
-# lose its connection when etcd restarts, but a new etcd leader renews every lease, so even the key of a disconnected
-# Patroni survives for one TTL after the last restart.
+# Prints how many seconds to wait before a member key in etcd proves that its Patroni is connected. When etcd restarts,
+# the new leader renews every lease. So the key of a Patroni that has failed to reconnect stays in etcd for one TTL
+# after the last restart.
 get_seconds_until_leases_expire() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
@@ -2743,10 +2828,10 @@ describe_how_to_restart_instance() {
 
 # == list-instance-access.jq
 
-# Reads the result of read_etcd_database_state, and prints the connection details of each instance: see
-# get_instance_credentials. An instance that a running update has just created is not in the Control Plane's records
-# yet. Its address comes from its Patroni member key, and the superuser certificate of any other instance of the
-# database is valid for it.
+# Reads the result of read_etcd_database_state, and prints each instance's address and superuser certificates, in the
+# format of get_instance_credentials. The Control Plane has not saved those yet for an instance that a running update
+# has just created. Such an instance gets the address in its Patroni member key, and the certificates of another
+# instance of the same database, which are valid for it too.
 jq_list_instance_access() {
   jq '
     .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
@@ -2787,8 +2872,8 @@ jq_select_facts() {
     def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 
     # Returns the nodes that are closed to clients. The API stores a new spec before applying it, so a node can still
-    # reject clients although its spec no longer has the pg_hba.conf rule. The database'\''s removal record in etcd
-    # ($record) therefore lists the node as closed until the update that opens the node has succeeded.
+    # reject clients although its spec no longer has the pg_hba.conf rule. These scripts therefore keep their own list
+    # in etcd, $record.closed, where a node stays until the update that opens it has succeeded.
     def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
 
     input as $database | $database as {$id, $spec} | input as {$etcd, $run}
@@ -2816,7 +2901,7 @@ jq_select_facts() {
       is_being_rebuilt: ($removal.closed[0] != null),
       notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
       verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished,
-        choices: [.plan_id, .questions[]?.choices[]?.id | values]}),
+        choices: [.plan_id, .questions[]?.choices[]?.id | values], undecided: [.questions[]? | "\(.table) \(.rows)"]}),
       accepted_findings: [$etcd.accepted[$id] | select(.recovery == $etcd.recovery).findings[]],
       accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}' "$@"
 }
@@ -2862,7 +2947,7 @@ get_connection_string() {
 
 # == list-questions.jq
 
-# Prints INSTANCE SUBJECT ARGUMENT for each query in one $round of the verification. SUBJECT says which query to run.
+# Verification queries a database's instances in three rounds. Prints INSTANCE QUERY ARGUMENT for each query of $round:
 #   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
 #              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
 #   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove
@@ -2873,9 +2958,9 @@ get_connection_string() {
 jq_list_questions() {
   jq '
     # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts. For each primary, the sync event, latest commits and WAL segment of the
-    # first attempt are saved as `first`, and later attempts keep testing against those. On a busy database,
-    # subscribers, replicas and the archiver would never catch up with targets that moved at each attempt.
+    # Verification may make several attempts. For each primary, the first attempt'\''s sync event, latest commits and
+    # WAL segment are saved as `first`, and later attempts check whether those have arrived. If each attempt used new
+    # ones, the subscribers, replicas and archiver of a busy database might never be seen to catch up.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -2903,19 +2988,19 @@ jq_list_questions() {
 
 # == instance-state.sql
 
-# The state of an instance:
+# Returns the state of a Postgres instance:
 #   is_primary, timeline, position   its role, and its timeline and position in the WAL
-#   history      a checksum of its timeline history file. Two instances that were promoted separately can have the
-#                same timeline number, but different WAL
-#   is_replaying it still has WAL to replay, so it may have more commits than it shows. `replay_wait` is the wait
-#                event of its startup process
+#   history      a checksum of its timeline history file. This tells apart two instances that were promoted
+#                separately, and so have the same timeline number but different WAL
+#   is_replaying whether it still has WAL to replay, and so may have more commits than it shows. `replay_wait` is the
+#                wait event of its startup process
 #   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
 #                a transaction that Spock applies keeps the commit time of the node where it originated
 #   next_xid     the next transaction id
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
-#   is_read_only refuse-writes.sql is in force
-#   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for one to connect
+#   is_read_only whether ALTER SYSTEM has made it read-only, as refuse-writes.sql does
+#   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for a standby to connect
 IFS= read -rd '' SQL_INSTANCE_STATE <<'SQL' || true
     WITH xids AS (
         SELECT n, (n % 4294967296)::text AS id
@@ -3002,10 +3087,10 @@ SQL
 
 # ==== 10. Databases ===================================================================================================
 
-# == node-profile.sql
+# == replication-metadata.sql
 
-# Returns a node's profile: the replication metadata that is local to each Spock node, and may therefore differ on
-# every other node. A replica returns nothing.
+# Returns a node's replication metadata. Spock does not replicate this metadata, so it can differ from node to node. A
+# replica returns nothing.
 #   system          its system identifier. A copied node gets a new one, but a restore from a backup keeps the old one
 #   source          the node that it was copied from, if it still subscribes to that node
 #   sets            {SET: [insert, update, delete, truncate]}
@@ -3017,7 +3102,7 @@ SQL
 #   sequences       {SEQUENCE: {...}} with the next value and the column that the sequence feeds. The numbers are
 #                   strings, because jq would round 64-bit integers
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
-IFS= read -rd '' SQL_NODE_PROFILE <<'SQL' || true
+IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
     DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
     BEGIN
       -- Read each sequence directly, because pg_sequences does not show the next value of an unused sequence.
@@ -3100,8 +3185,9 @@ SQL
 #   is_down        Spock reports the subscription as down
 #   lsn            the position in the provider's WAL at which the subscription would resume. WAL replay does not
 #                  advance this position, so on a replica or after a crash it is too low until the next change arrives
-#   replayed_lsn   the highest position that WAL replay has seen. It may refer to an earlier provider of the same name
-#   recorded_lsn   the position according to spock.progress. It too may refer to an earlier provider of that name
+#   replayed_lsn   the provider's highest position that WAL replay has seen. If the provider has been replaced, this
+#                  may be a position in the WAL of the earlier node with that name
+#   recorded_lsn   the position according to spock.progress, which may belong to such an earlier node too
 #   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
 #   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
@@ -3234,8 +3320,8 @@ get_incident_age() {
   echo "$((now > began ? now - began : 0))"
 }
 
-# Prints when the incident began: the start of the recovery in RUN_DIR, or of the earliest recovery attempt in the 24
-# hours before it.
+# Prints when the incident began, in epoch seconds. That is taken to be the start of the current recovery, or of the
+# earliest recovery attempt in the 24 hours before it.
 get_incident_start() {
   local current first file began
   if has_marker_file id; then
@@ -3244,7 +3330,7 @@ get_incident_start() {
     current=$(date +%s) || return
   fi
   first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # this pattern avoids snapshots/, whose file system may hang
+  for file in plan-recovery/*-[0-9]*/id; do # skips snapshots/, which may be on a hung mount
     if [[ ! -e "${file}" ]]; then continue; fi
     began=$(get_modification_time "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi
@@ -3258,16 +3344,16 @@ get_published_incident_start() {
 
 # == find-irregularities.sql
 
-# Reports what has gone wrong with this node's replication since its rows were last compared. Reads no application
-# table.
+# Looks for signs that this node has skipped or repeated commits since its rows were last compared. Reads no
+# application table.
 #   has_discards   Spock has discarded transactions
 #   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
 #   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
 #                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
 #   timelines      the timelines that have begun during the incident or in the day before it, each with the checksum
-#                  of its history file. A node with replicas commits nothing without quorum, so that day is counted
-#                  back from its last own commit before the recovery. A sample of the commits is exact enough
-#   is_copy        its data began as a copy of another instance or of a backup
+#                  of its history file. That day is counted back from the node's last own commit before the recovery
+#                  (found by sampling), because a node with replicas stops committing when quorum is lost
+#   is_copy        this instance's data began as a copy of another instance or of a backup
 #
 # A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
 # repeated commit time, typically after later times. That is only a suspicion, for these reasons:
@@ -3331,8 +3417,8 @@ SQL
 # objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
 # is the form that is saved with a backup for later comparison.
 #
-# Equal schemas can look different. Copying a node prints its expressions and parses them again, which moves casts and
-# parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
+# Equal schemas can look different. Copying a node dumps its SQL expressions and parses them again, which moves casts
+# and parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
 # identified by their definitions, without casts and parentheses.
 IFS= read -rd '' SQL_DESCRIBE_SCHEMA <<'SQL' || true
     SET TimeZone = UTC;
@@ -3463,11 +3549,11 @@ probe_service_task() {
 
 # == configure-session.sql
 
-# Runs at the start of every Postgres session of these scripts, and overrides the user's settings that could disturb
-# them. In particular, the user's search path could let a user-defined function shadow a built-in one and run as the
-# superuser.
+# Runs at the start of every Postgres session that these scripts open, and overrides any of the database's own settings
+# that could interfere. In particular, a custom search path could let a user-defined function shadow a built-in one,
+# and so run as the superuser.
 # Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
-# applications and of a row repair still wait.
+# applications, and those that repair application rows, still wait.
 IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET ROLE NONE;
@@ -3489,21 +3575,21 @@ SQL
 
 # Reads the node metadata saved at the last backup, the facts about a database, and the instances' query results. Prints
 # two objects. The first is the facts merged with those results. The second has the nodes' replication metadata and
-# schemas, which are large, and which only compare_node_metadata_and_schemas needs.
+# schemas, which are kept apart because they are large. Only compare_node_metadata_and_schemas needs them.
 jq_merge_answers() {
   jq '
     # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts. For each primary, the sync event, latest commits and WAL segment of the
-    # first attempt are saved as `first`, and later attempts keep testing against those. On a busy database,
-    # subscribers, replicas and the archiver would never catch up with targets that moved at each attempt.
+    # Verification may make several attempts. For each primary, the first attempt'\''s sync event, latest commits and
+    # WAL segment are saved as `first`, and later attempts check whether those have arrived. If each attempt used new
+    # ones, the subscribers, replicas and archiver of a busy database might never be seen to catch up.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
 
-    input as $baseline | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
+    input as $saved_metadata | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
     | (.instances[] |= (.has_schema = (.schema != null) | del(.schema)
         | if .spock then .spock |= {subscriptions, slots, idle_slots, syncing} else . end)),
-      {baseline: ($baseline // {}), profiles: INDEX($primaries[].spock | values; .node),
+      {saved_metadata: ($saved_metadata // {}), metadata: INDEX($primaries[].spock | values; .node),
         schemas: [$primaries[] | {node} + (.schema | values)]}' "$@"
 }
 
@@ -3513,9 +3599,9 @@ jq_merge_answers() {
 # the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
 compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
-  local gaps differences id
-  gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
-  echo "{\"gaps\": ${gaps}}"
+  local drift differences id
+  drift=$(jq_find_metadata_drift -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  echo "{\"drift\": ${drift}}"
   if [[ -z "${differences}" ]]; then return 0; fi
   id=$(get_approval_id "${database}" "${differences}") || return
   jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
@@ -3523,77 +3609,83 @@ compare_node_metadata_and_schemas() {
 
 # ==== 10. Databases ===================================================================================================
 
-# == find-gaps.jq
+# == find-metadata-drift.jq
 
-# Finds the "gaps" in a database: the replication sets, tables, subscriptions, sequences, views and extensions that are
-# missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last backup (see
-# add_saved_metadata). Prints an array of gaps, in the order in which to fix them. Each has these fields:
-#   node, kind, text   the node that has the gap, the kind of object, and a description
-#   sql                the statement that closes the gap, on that node
-#   is_certain         the statement is known to be right, so no operator has to decide about it
-#   is_of_rebuilt      the gap comes from rebuilding a node
-#   repair             a description of the rows that may be missing because of the gap
-jq_find_gaps() {
+# Finds drift in a database's replication metadata: the replication sets, tables, subscriptions, sequences, views and
+# extensions that are missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last
+# backup (see add_saved_metadata). Prints an array of differences, in the order in which to fix them. Each has:
+#   node, kind, text   the affected node, the kind of object, and a description
+#   sql                the statement that fixes the difference on that node
+#   is_certain         whether the statement is known to be right, so that no operator has to decide about it
+#   is_of_rebuilt      whether the difference was caused by rebuilding a node
+#   repair             a description of the rows that may be missing as a result
+jq_find_metadata_drift() {
   jq '
-    # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
-    # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
-    # add_saved_metadata.
-    def nodes: .profiles | keys[];
+    # Decides which replication sets, subscriptions and sequences each node should have. The input comes from
+    # add_saved_metadata: `metadata` describes the nodes as they are now, `saved_metadata` describes them at the last
+    # backup, and `rebuilt` names a node that is known to have been rebuilt.
+    def nodes: .metadata | keys[];
 
-    # Ignores the baseline (the node metadata saved at the last backup) if none of its system identifiers matches a
-    # current node. Such a baseline is assumed to belong to an earlier database with the same id.
-    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
-      else .baseline = {} end;
+    # Discards the metadata that the last backup saved, if no node still has the Postgres system identifier that was
+    # saved for it. The saved metadata is then assumed to belong to an earlier database with the same id.
+    def drop_metadata_of_other_database:
+      if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
+      else .saved_metadata = {} end;
 
-    # An "original" node has kept its disk, and with it its replication sets and sequences. A rebuilt node has only the
-    # defaults of the Control Plane. A rebuilt node is recognized by a new system identifier or, without a baseline, by
-    # having been copied from another node.
-    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+    # True if $node has been rebuilt, and so has only the Control Plane'\''s default replication sets and sequences.
+    # Such a node has a different system identifier than at the last backup or, if no backup has recorded it, has been
+    # copied from another node. The other nodes, which have kept their disks and their metadata, are the
+    # `original_nodes`.
+    def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
       | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
-    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def original_nodes: nodes as $node | select(is_rebuilt($node) | not) | $node;
     def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-    # Returns the value that one `part` of the metadata of a rebuilt node had at the last backup. Returns nothing if
-    # that part has since changed on a surviving node: the change was then deliberate, and the saved value is out of
-    # date.
-    def recorded($node; part):
-      select(all(originals as $other | (.baseline[$other] | part) as $before
-        | $before == null or $before == (.profiles[$other] | part); .))
-      | .baseline[$node] | part | values;
+    # Returns the value that one `part` of the metadata of the rebuilt $node had at the last backup. Returns nothing if
+    # the same part has changed on a surviving node since then, because somebody has then changed it on purpose, and the
+    # saved value is out of date.
+    def saved_value($node; part):
+      select(all(original_nodes as $other | (.saved_metadata[$other] | part) as $before
+        | $before == null or $before == (.metadata[$other] | part); .))
+      | .saved_metadata[$node] | part | values;
 
-    # Returns the nodes that were not rebuilt, starting with the one from which $node was copied. If the last backup did
-    # not record some metadata of the rebuilt $node, these nodes show what that metadata should be.
-    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+    # Returns the nodes that were not rebuilt, starting with the one from which the rebuilt $node was copied. Where the
+    # last backup has saved no metadata for $node, its metadata is expected to match that of these nodes.
+    def model_nodes($node): .metadata[$node].source as $source | [original_nodes] | sort_by(. != $source)[];
 
+    # True if a sequence'\''s next value has not yet reached the one in $before, in the direction in which the sequence
+    # counts.
     def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
 
     def expected_sequence($node; $name):
-      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
-      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+      [saved_value($node; .sequences[$name].definition), .metadata[$node].sequences[$name].definition][0] as $definition
+      | .saved_metadata[$node].sequences[$name] | values | .definition = $definition;
 
     def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
     def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-    # Spock puts a partitioned table into either of the two default sets, depending on how the table was created, so
-    # both count as the same set here. Replication depends only on the sets of the partitions. The parent must still
-    # be in some set, or Spock does not copy the partitions to a new node.
-    def membership($table): . as $profile | .tables[$table] | values
-      | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
+    # Returns the replication sets that contain $table on a node. Spock puts a partitioned table into either `default`
+    # or `default_insert_only`, depending on how it was created, so both count as `default` for such a table. The choice
+    # does not matter, because rows replicate according to the sets of the partitions. The partitioned table must still
+    # be in some set, or Spock does not copy its partitions to a new node.
+    def membership($table): . as $node_metadata | .tables[$table] | values
+      | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
-    def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
+    # Returns the replication sets that $table should be in on $node, or nothing if it is in those sets already.
+    def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | membership($table)) as $now
       | if is_rebuilt($node) then
-          first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
+          first((saved_value($node; .tables[$table]) | {sets: ., is_certain: true}),
             # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
-            ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
+            ($metadata[model_nodes($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
         else
-          [$profiles[originals] | membership($table)] as $all
+          [$metadata[original_nodes] | membership($table)] as $all
           | select($all | any(map(.set) != ($now | map(.set))))
-          | {sets: (.baseline[$node].tables[$table] // ($all | max_by(length)))}
+          | {sets: (.saved_metadata[$node].tables[$table] // ($all | max_by(length)))}
           | select((.sets | map(.set)) != ($now | map(.set)))
         end
-      | select((.sets as $sets | $profiles[$node] | .tables = {($table): $sets} | membership($table)) != $now);
+      | select((.sets as $sets | $metadata[$node] | .tables = {($table): $sets} | membership($table)) != $now);
 
-    def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables | keys[]) as $table
+    def table_drift: nodes as $node | .metadata[$node].tables as $tables | ($tables | keys[]) as $table
       | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
       | . + {$node, kind: "table", sql: ([
           (($now - .sets)[] | "SELECT spock.repset_remove_table(\(.set | literal), \($table | literal), false);"),
@@ -3606,44 +3698,45 @@ jq_find_gaps() {
       + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
     def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
-      | (.profiles[$other].tables | to_entries[] | select(.value != []).key) as $table
-      | select(.profiles[$node].tables[$table] == null)
-      | select(.baseline[$other].tables[$table] == null or .baseline[$node].tables[$table] != null)
+      | (.metadata[$other].tables | to_entries[] | select(.value != []).key) as $table
+      | select(.metadata[$node].tables[$table] == null)
+      | select(.saved_metadata[$other].tables[$table] == null or .saved_metadata[$node].tables[$table] != null)
       | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
         repair: "\($node) is missing rows of \($table), because it had no such table"};
 
-    def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
-      | ([{}, .profiles[models($node)].sets, .baseline[$node].sets] | add | to_entries[])
+    def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
+      | ([{}, .metadata[model_nodes($node)].sets, .saved_metadata[$node].sets] | add | to_entries[])
         as {key: $set, value: $actions}
       | select($now[$set] != $actions)
       | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
         sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-    # The Control Plane subscribes only to the default sets when it adds a node, in both directions. Any other set is
-    # needed if the subscription had it at the last backup. If the backup does not say, the subscriptions between the
-    # surviving nodes decide.
+    # True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, the
+    # subscriptions to and from that node get only the default sets. Another set is needed if the subscription had it at
+    # the last backup. If the backup has no such information, the subscriptions between surviving nodes are the model.
     def should_subscribe($node; $provider; $set):
-      if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
-        any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
+      if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
+        any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
       else
-        [.profiles[originals].subscriptions[originals] | values] as $others
-        | any(.profiles[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
+        [.metadata[original_nodes].subscriptions[original_nodes] | values] as $others
+        | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
       end;
 
-    def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_entries[]) as {key: $provider, $value}
-      | select(.profiles[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
-      | ((.profiles[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
+    def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
+      | select(.metadata[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
+      | ((.metadata[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
       | {$node, $provider, $set, kind: "subscription", is_certain: true, is_of_rebuilt: true,
         text: "\($node) does not subscribe to the set \($set) of \($provider)",
         sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
         repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-    # Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
-    # beginning. If no backup has recorded the sequence, the range of the lost node is unknown, so the suggested
-    # statement starts a new range far above all values in use.
-    def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
+    # Finds the sequences that have restarted on a rebuilt node, because copying a node does not copy their values. Each
+    # node usually takes its values from a separate range. If no backup has recorded a sequence, the lost node'\''s
+    # range is unknown, so the suggested statement starts a new range far above all values in use.
+    def sequence_drift: rebuilt_nodes as $node
+      | (.metadata[$node].sequences | to_entries[]) as {key: $name, value: $now}
       | [expected_sequence($node; $name)][0] as $before
-      | [.profiles[].sequences[$name] | select(.is_called).next] as $used
+      | [.metadata[].sequences[$name] | select(.is_called).next] as $used
       | {$node, kind: "sequence"}
       + if $before then
           select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
@@ -3652,7 +3745,7 @@ jq_find_gaps() {
               + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
         else
           select(($now.is_called | not) and ($now.has_rows or $used != []))
-          | select(.profiles[$node].tables[$now.table // ""] != [])
+          | select(.metadata[$node].tables[$now.table // ""] != [])
           | ([nodes] | index([$node]) + 1) as $rank
           | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
           | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
@@ -3660,18 +3753,20 @@ jq_find_gaps() {
               + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
         end;
 
-    def view_gaps: rebuilt_nodes as $node | (.profiles[$node].views[] | select(.is_populated | not).name) as $name
-      | select(first((.baseline[$node], .profiles[models($node)]).views[]? | select(.name == $name)).is_populated)
+    def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_populated | not).name) as $name
+      | select(first((.saved_metadata[$node], .metadata[model_nodes($node)]).views[]?
+        | select(.name == $name)).is_populated)
       | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
         sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
 
-    def extension_gaps: rebuilt_nodes as $node
-      | (first(recorded($node; .extensions), .profiles[models($node)].extensions) - .profiles[$node].extensions)[]
+    def extension_drift: rebuilt_nodes as $node
+      | (first(saved_value($node; .extensions), .metadata[model_nodes($node)].extensions)
+        - .metadata[$node].extensions)[]
       | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
         sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
-    drop_foreign_baseline | . as $all
-    | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
+    drop_metadata_of_other_database | . as $all
+    | [extension_drift, set_drift, table_drift, missing_tables, subscription_drift, sequence_drift, view_drift]
     | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
 }
 
@@ -3679,8 +3774,10 @@ jq_find_gaps() {
 
 # == compare-schemas.jq
 
-# Reads `schemas`, with one {node, schema, local} for each node, and prints a sentence for each difference. Skips the
-# tables that some node does not replicate: that is a difference in replication sets, which find-gaps.jq checks.
+# Prints a sentence for each difference between the schemas of a database's nodes. Reads `schemas`, with one {node,
+# schema, local} for each node. Skips the `local` tables, which some node does not replicate: find-metadata-drift.jq
+# reports those as a difference in replication sets.
+# These sentences are a stored format: etcd keeps those that the operator has approved, so do not reword them.
 jq_compare_schemas() {
   jq '
     def describe($subject): group_by(.value) | select(length > 1)
@@ -3699,8 +3796,8 @@ jq_compare_schemas() {
 # == approvals.sh
 # The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
 # jobs, and must not approve a similar difference that appears later. So an ID is a hash of what the operator was shown,
-# and it can be applied only once. etcd keeps the used IDs of each database. If a later choice would get a used ID, the
-# hash is hashed again to give a new ID, so that the old command matches no choice.
+# and it can be applied only once. etcd keeps the IDs that have been applied to each database. If a later repair would
+# get such an ID, the hash is hashed again to give a new ID, so that the old command approves nothing.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
@@ -3708,9 +3805,9 @@ get_used_approval_ids() {
   retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
-# Prints the ID that the operator must pass to --approve to accept what `description` says, or fails. The ID is a hash
-# of that text. Row repairs get their IDs in the same way, but from make_id in offer-choices.sql, because their
-# descriptions never leave Postgres.
+# Prints the ID that the operator must pass to --approve to accept a difference, or fails. The ID is a hash of the
+# difference's `description`. Row repairs get their IDs in the same way, but from make_id in offer-choices.sql, because
+# their descriptions never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash
@@ -3742,16 +3839,16 @@ jq_list_stopped_instances() {
 
 # Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
 # no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
-# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. Its
-# `failovers` are those that call for a comparison of all tables.
+# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. `failovers` lists
+# the Patroni failovers that may have skipped commits, and so require a comparison of all tables.
 jq_assess_database() {
   jq '
-    # Lists the recent promotions of a database'\''s nodes that nobody has checked for skipped commits. When Patroni
-    # fails over by itself, a subscriber can skip the first commits of the new primary, and the positions soon
-    # show no trace of that. Each promotion begins a timeline, and Patroni records who led it. An instance that
-    # has led the previous timeline too has only restarted, and has kept its own slots. Patroni does not record
-    # who led the first timeline, but that is the only instance whose data is not a copy. A promotion by an
-    # unknown instance counts as a failover.
+    # Lists the recent failovers of a database'\''s nodes that have not been checked for skipped commits. When Patroni
+    # fails over by itself, a subscriber can skip the new primary'\''s first commits, and the replication positions soon
+    # show no trace of that.
+    # Each promotion begins a timeline, and Patroni records its leader. If the leader is the same as on the previous
+    # timeline, it has only restarted, and nothing was skipped. If the leader is unknown, a failover is assumed. Patroni
+    # does not record the first timeline'\''s leader, but that is the only instance whose data is not a copy.
     def list_unchecked_failovers($primaries):
       [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
         | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders
@@ -3767,7 +3864,8 @@ jq_assess_database() {
     #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
     #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
     #              every fault in the health of instances and replication, unless the fault is final
-    #   note       rows may be missing even after the remedy, so this text is saved as a repair note for the operator
+    #   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
+    #   about      the values that tell this finding from others of its rule. The operator accepts a finding by these
     #   action     what the script does about the finding with --apply
     # Reads the etcd endpoints from a patroni.yaml, and returns the names of the voting members that are not among them.
     # $voters is the output of list_voting_members.
@@ -3783,11 +3881,12 @@ jq_assess_database() {
     def describe_loss:
       if .node == .origin then "\(.node) may have lost commits of its old primary"
       else "\(.node) may have missed commits of \(.origin)" end;
+    # `notes` has the saved warnings that rows may be missing, and `verdict` is the result of the last comparison.
     def reasons:
       (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique_names[]),
       (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
       (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
-      (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
+      (select(.notes != "" and .notes != .verdict.notes) | "a saved warning says that rows may be missing"),
       (select(.verdict.is_unfinished) | "the last comparison is unfinished");
 
     def rule($rule; $status; condition; cause; remedy):
@@ -3797,15 +3896,15 @@ jq_assess_database() {
     def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
     def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
-    def obstacle_rules:
-      rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
-      rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
+    def not_inspected_rules:
+      rule("skipped"; "excused"; .blocker == "skipped"; "skipped with --skip-verification"; empty),
+      rule("elsewhere"; "unknown"; .blocker == "elsewhere";
         "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
-      rule("unreadable"; "unknown"; .obstacle == "unreadable";
+      rule("unreadable"; "unknown"; .blocker == "unreadable";
         "could not read it from the API"; "check the Control Plane log"),
-      rule("inspection-failed"; "unknown"; .obstacle == "failed";
+      rule("inspection-failed"; "unknown"; .blocker == "failed";
         "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
-      rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
+      rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
     # Since Control Plane 0.11, a stopped instance makes its database degraded.
     def database_rules:
@@ -3816,7 +3915,7 @@ jq_assess_database() {
       (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
         "service \(.id) is \(.state)"; "check its log on \(.host)"));
 
-    def silent_instance_rules($db): first(
+    def unreachable_instance_rules($db): first(
       rule("quarantined"; "broken"; .is_quarantined;
         "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
       rule("stopped"; "excused"; IN(.id; $db.stopped[]?); "\(.id) was stopped on purpose"; "start it when you need it"),
@@ -3867,7 +3966,7 @@ jq_assess_database() {
     def replica_rules($primary):
       .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
         rule("replica-diverged"; "broken"; $is_contained == false;
-          "\(.id) has commits that its primary \($primary.id) lacks"; "see Databases in the manual")
+          "\(.id) has commits that its primary \($primary.id) lacks"; "see Other findings in databases.md")
           + {is_final: true, note: "\(.id) had commits that its primary \($primary.id) lacked"},
         rule("replica-delayed"; "excused"; .state.replay_wait == "RecoveryApplyDelay" and $has_caught_up == false;
           "\(.id) is delayed by recovery_min_apply_delay"; "it can be verified only without that setting"),
@@ -3925,17 +4024,17 @@ jq_assess_database() {
 
     # A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
     # report whether their subscriptions to it are down.
-    def silent_provider_rules($db; $primaries): .node as $to
+    def unreachable_provider_rules($db; $primaries): .node as $to
       | .progress // {} | to_entries[] | .key as $from
       | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
       | select(all($db.instances[] | select(.node == $from); IN(.id; $db.stopped[]?, $db.run.failed_before[])) | not)
       | rule("provider-unreachable"; "broken"; .value.is_down;
         "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-    # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node:
-    # see jq_find_gaps. The script waits and checks again, because a replicated DDL statement may still be on its way.
-    # If rebuilding the node has caused the problem, waiting can help only for a missing table.
-    def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
+    # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node.
+    # The script waits and checks again, because a replicated DDL statement may still be on its way. If the difference
+    # comes from rebuilding the node, it waits only for a missing table, because nothing else would arrive by itself.
+    def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
       + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
     # These rules check that a database which is healthy now would also survive the next failure without loss.
@@ -3943,23 +4042,29 @@ jq_assess_database() {
       | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
           "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
         rule("etcd-servers"; "at risk"; $unknown != [];
-          "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)"),
+          "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)")
+          + {about: $unknown},
         rule("no-synchronous-standby"; "at risk"; .state.awaited_standbys;
-          "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md"),
+          "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md")
+          + {about: [.node, .state.awaited_standbys]},
         rule("unlogged-discards"; "at risk"; .spock and .readiness.hides_discards;
           "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
-          + {note: "\(.node) may have discarded transactions without logging them"};
+          + {about: [.node], note: "\(.node) may have discarded transactions without logging them"};
 
     def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
-      "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh");
+      "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh")
+      + {about: []};
 
-    # The scripts do not end a pause, because whoever began it may still be working on the instances.
+    # Reports what would keep Patroni from failing over. The scripts never resume a paused Patroni, because whoever
+    # paused it may still be working on the instances.
     def failover_rules: . as $db
       | (.nodes[] | rule("failover-paused"; "at risk"; .is_paused;
           "Patroni is paused on \(.name), so it would neither fail over nor restart Postgres";
-          "when the maintenance is over, resume it on \(.hosts[0]) (see Resuming Patroni in no-primary.md)")),
+          "when the maintenance is over, resume it on \(.hosts[0]) (see Resuming Patroni in no-primary.md)")
+          + {about: [.name]}),
         (.instances[] | rule("replica-never-promoted"; "at risk"; .state.is_primary == false and .refuses_failover;
-          "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml"));
+          "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml")
+          + {about: [.id]});
 
     def takeover_rules($db; $primary):
       ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
@@ -3972,7 +4077,8 @@ jq_assess_database() {
         rule("replica-slot-blocked"; "at risk"; $primary.open_transactions[0];
           $cause; "on \($primary.id), end \($primary.open_transactions[0])") + {settles: true},
         rule("replica-slot-missing"; "at risk"; true;
-          $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
+          $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true})
+        + {about: [.id, $slots[]]};
 
     # Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
     # snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
@@ -3980,17 +4086,18 @@ jq_assess_database() {
     def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
       .readiness.lacks_snapshots and ($db.nodes | length) > 1;
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
-      "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
+      "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
-    # Reports work that these scripts have begun and not finished. A node also rejects clients if somebody has
-    # resubmitted an old spec that contains the pg_hba rule with which these scripts close a node. The scripts have no
-    # record of that node, so the suggested command has to include --database.
+    # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients. A
+    # node is also closed if somebody has resubmitted an old spec that still has the scripts'\'' pg_hba rule for closing
+    # it. The scripts have no record of such a node, so the suggested command has to include --database.
     def unfinished_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
           "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
         rule("promotion-unfinished"; "unknown"; .is_promoting;
           "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
-        rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
+        rule("no-backup"; "at risk"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")
+          + {about: [.name]}),
       ((.removed_hosts - .postponed_hosts)[]
         | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
       (.postponed_hosts[]
@@ -3998,9 +4105,11 @@ jq_assess_database() {
 
     def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
       | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
-        "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
+        "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
+        + {about: [$node, .]};
 
-    def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+    # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
+    def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
@@ -4014,7 +4123,7 @@ jq_assess_database() {
         else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
             "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
           as $text | rule("schemas-differ"; "repair"; true; $text; empty)
-          + {settles: (.earlier_differences == null)} end;
+          + {about: $new, settles: (.earlier_differences == null)} end;
 
     # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
     # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
@@ -4028,14 +4137,16 @@ jq_assess_database() {
           | "Patroni has failed over on \(.node) by itself, which can skip commits"),
         (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-    # The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.
-    def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
+    # The rules for the saved result of the last row comparison (`verdict`). Only the first that applies is reported,
+    # with all of its messages.
+    def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
       [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
         "could not tell whether its nodes have missed any commits"; empty)],
       [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
       [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
         "its rows could not be compared"; "see the error above")],
-      [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
+      [$findings[] as $text | rule("rows-differ"; "repair"; true; $text; empty)
+        + {about: [.verdict | .choices[]?, .undecided[]?]}],
       [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
         "a dry run does not save the result of comparing its rows"; "see the comparison above")],
       [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
@@ -4045,7 +4156,7 @@ jq_assess_database() {
       and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
 
     def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
-      | verdict_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
+      | comparison_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
 
     def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
     def is_fault: .status == "broken" or .status == "unknown";
@@ -4058,11 +4169,11 @@ jq_assess_database() {
     | [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
     | [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
       | [subscription_rules($db; $provider)]] as $subscriptions
-    | [obstacle_rules // (database_rules,
-        (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
+    | [not_inspected_rules // (database_rules,
+        (.instances[] | if .state then instance_rules($db) else unreachable_instance_rules($db) end),
         (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
-        ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
-        (.gaps[] | gap_rules))] as $health
+        ($primaries[] | primary_rules($db), unreachable_provider_rules($db; $primaries)),
+        (.drift[] | drift_rules))] as $health
 
     # The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
     # only the health rules above.
@@ -4077,10 +4188,10 @@ jq_assess_database() {
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
       ($replicas[] | snapshot_rules($db)),
       (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-    # Collect the new repair notes, which are saved warnings that rows may be missing. A note is not added twice, with
-    # one exception: a health fault adds its note again if the rows have been compared since. Rows are not compared
-    # while such a fault lasts, so the fault must have recurred. Notes that other hosts have left in etcd are always
-    # added.
+    # Collect the warnings that rows may be missing (`notes`) which still have to be saved. A warning that is already
+    # saved is skipped, unless it comes from a health fault and the rows have been compared since it was saved. Rows are
+    # never compared during such a fault, so the fault must have happened again. Warnings that other hosts have left in
+    # etcd are always saved.
     | [.notes[]?] as $listed
     | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
     | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
@@ -4092,11 +4203,11 @@ jq_assess_database() {
     | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
     | [select($is_comparable) | schema_rules($primaries)] as $schemas
     | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
-    | ($basics + $readiness + [note_rules($notes)] + $schemas + $rows) as $all
+    | ($basics + $readiness + [comparison_flag_rules($notes)] + $schemas + $rows) as $all
     | . + {
-      findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text}],
+      findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
       status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
-      counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+      counts: (if .blocker then ["?", "?", "?"] else [($primaries | ratio($nodes)),
         ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
         ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
       actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
@@ -4109,9 +4220,9 @@ jq_assess_database() {
 # ==== 10. Databases ===================================================================================================
 
 # == drift.sh
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
-# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
-# find and report those databases. They delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
+# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
+# running. These functions delete nothing.
 
 # Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
 may_have_missed_changes() {
@@ -4155,17 +4266,17 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 # ==== 5. State ========================================================================================================
 
 # == restore-plan.sh
-# The restore plan has every decision of phases 1 to 4. check.sh makes it, and phase 1 stores it in RUN_DIR.
+# The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Prints a field of the plan that phase 1 has stored for this recovery, or nothing if there is no readable plan.
+# Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
 read_stored_plan() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if this recovery has found that the restored data has missed no failover. Earlier releases had no restore
-# plan, and recorded that in the file `current`.
+# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
+# Earlier releases had no restore plan, and recorded this in the file `current`.
 is_restored_data_current() {
   local rule
   rule=$(read_stored_plan .promotion.rule) || abort
@@ -4187,20 +4298,21 @@ has_requested_action() {
 # Then assesses that database again with the result, and updates REPORTS.
 compare_rows_where_needed() {
   local mode="$1"
-  local doubtful database status failovers outcome report others
+  local to_compare database status failovers outcome report others
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
-  doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
-  for database in ${doubtful}; do
+  to_compare=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${to_compare}; do
     status=0
     failovers=$(jq -r --arg id "${database}" 'select(.id == $id).failovers[]' <<<"${REPORTS}")
     if [[ -n "${failovers}" ]]; then request_comparison_after_failover "${database}"; fi
-    # When: a node may have missed something
+    # When: a node may have missed commits
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
       '{verdict: {run, notes, findings, remarks, is_unfinished,
-        choices: [.plan_id, .questions[]?.choices[]?.id | values]}, comparison: {$mode, $status}}')
+        choices: [.plan_id, .questions[]?.choices[]?.id | values],
+        undecided: [.questions[]? | "\(.table) \(.rows)"]}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
     others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
@@ -4208,7 +4320,8 @@ compare_rows_where_needed() {
   done
 }
 
-# Nothing shows which tables a failover has affected, so the repair script has to compare them all.
+# Adds a database to --compare after Patroni has failed over by itself. Such a failover can skip commits, and nothing
+# shows which tables they wrote, so the repair script has to compare all tables.
 request_comparison_after_failover() {
   local database="$1"
   info "Patroni has failed over by itself in database ${database}, which can skip commits, so this script asks for a comparison of all tables"
@@ -4218,8 +4331,8 @@ request_comparison_after_failover() {
 # ==== 11. Rows ========================================================================================================
 
 # == verdicts.sh
-# The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
-# that result without reading any rows.
+# The repair script saves the result of comparing a database's rows in etcd, under plan-recovery/verdicts/. Verification
+# can then report that result without reading any rows.
 
 # Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
 get_comparison_result() {
@@ -4231,12 +4344,14 @@ get_comparison_result() {
 
 # == acceptance.sh
 
-# Marks the accepted findings in REPORTS, and gives each database with other findings the ID that would accept them.
-# `mode` is `apply` if the reports' repair notes have been saved, and otherwise `preview`.
+# Flags the findings in REPORTS that the operator has accepted. If a database has other findings that can be accepted,
+# adds the --accept ID for them. `mode` is `preview` if the reports' new warnings about missing rows have not been saved
+# yet, and otherwise `apply`.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
-  # On another host, the operator could not use the ID, because recover.sh cannot query that host's databases.
+  # Offer no ID on any other host. --accept is given to recover.sh on the recovery host, which cannot query the
+  # databases that have to be verified elsewhere.
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
   databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
   for database in ${databases}; do
@@ -4259,7 +4374,8 @@ identify_findings() {
   jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
 }
 
-# Prints the ID that accepts the findings of a report which have not been accepted yet, or nothing if there are none.
+# Prints the --accept ID for those findings of a database's verification report that the operator has not accepted yet,
+# or nothing if there are none.
 get_acceptance_id() {
   local database="$1" report="$2"
   local unaccepted
@@ -4279,31 +4395,30 @@ warn_of_unknown_acceptance_ids() {
 
 # == identify-findings.jq
 
-# Selects the report of $database, and gives an `identity` to each finding that the operator can accept. Two findings
-# can have the same text, so the identity also has what tells them apart: the times of the repair $notes, or the IDs of
-# the choices for the rows that differ. A preview has not saved its new notes, so they are not among the $notes yet.
+# Selects the verification report of $database, and gives an `identity` to each finding that the operator can accept.
+# That is its rule and the values that it is about, and never its wording. The saved warnings about missing rows ($notes)
+# are identified by their stored lines, which have timestamps. A preview has not saved its new warnings, so those are
+# taken from the report's actions.
 jq_identify_findings() {
   jq '
-    select(.id == $database) | .verdict.choices as $choices
+    select(.id == $database)
     | [select($mode == "preview").actions[] | select(startswith("note "))] as $unsaved
     | (.findings[] | select(.status | IN("repair", "at risk"))) |= (.identity =
-        if .rule == "repair-note" then [$notes, $unsaved[]] | join("\n")
-        elif .rule == "rows-differ" then [.text, $choices[]?] | join(" ")
-        else .text end)' "$@"
+        if .rule == "repair-note" then [$notes, $unsaved[]] | join("\n") else [.rule, .about[]] | tojson end)' "$@"
 }
 
 # == mark-accepted.jq
 
-# Reads a report from jq_identify_findings, and marks its accepted findings. If $id is among the $given IDs, it
-# accepts the other findings and becomes the report's `used_acceptance_id`. Otherwise it is offered as `acceptance_id`.
-# Asks for the action `accept` if the list of accepted findings has changed.
-# A finding that is gone loses its acceptance. But a database with a fault has not been examined completely, so its
-# findings may only be hidden.
+# Reads a database's verification report, and sets `is_accepted` on the findings that the operator has accepted.
+# $id is the --accept ID for the remaining findings. If it is among the $given IDs, those findings are accepted too.
+# Otherwise it is offered as `acceptance_id`. If the accepted findings have changed, adds the action that saves them.
+# A finding that has disappeared loses its acceptance, unless the database is broken or could not be verified. In that
+# case some checks were skipped, so the finding may still apply.
 jq_mark_accepted() {
   jq '
     [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
     | ($id != "" and IN($id; ($given / ",")[])) as $is_given
-    | (.obstacle != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete
+    | (.blocker != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete
     | ([($before[] | select($is_incomplete or IN($current[]))), (select($is_given) | $current[])] | unique) as $accepted
     | .accepted_findings = $accepted
     | .findings[] |= (.is_accepted = IN(.identity; $accepted[]))
@@ -4333,7 +4448,7 @@ report_databases() {
   add_to_summary "${summary}"
 }
 
-# Requires that every database has been verified as healthy.
+# Exits unless every database has been verified as healthy.
 require_healthy_databases() {
   local reports="$1"
   local lists broken unverified unfinished
@@ -4376,12 +4491,12 @@ jq_format_database_table() {
       ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
       ($uncompared | map(select(.status == "ok").id) | select(. != [])
         | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
-      ($acceptable[] | "Only if \(.id) is to stay as the table describes it, accept that with: bash recover.sh --accept \(.acceptance_id)")' "$@"
+      ($acceptable[] | "Only if \(.id) should stay as the table describes it, accept these findings with: bash recover.sh --accept \(.acceptance_id)")' "$@"
 }
 
 # == list-database-events.jq
 
-# Turns the report of a database into its event for the log.
+# Turns a database's verification report into an entry for the recovery's event log.
 jq_list_database_events() {
   jq '
     {event: "database", database: .id, status,
@@ -4535,9 +4650,9 @@ advise_verifying_on_other_hosts() { :; }
 
 # ==== 12. Promotion ===================================================================================================
 
-# == consequences.sh
-# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
-# script that starts it.
+# == effects.sh
+# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
+# script, and of every script that starts it.
 
 announce_unfinished_promotions() {
   local keys key scope
@@ -4612,8 +4727,8 @@ run_in_temporary_service() (
 )
 
 # == swarm/database-services.sh
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
-# but cannot deploy them again by itself: every update needs a running primary.
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
+# cannot deploy them again by itself: it does that only in a database update, which needs a running primary.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
@@ -4725,7 +4840,7 @@ jq_list_query_options() {
 # == approvals.sh
 
 # Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.
-mark_approval_ids_used() {
+record_approval_ids_as_applied() {
   local database="$1" ids="$2"
   local used updated
   if [[ "${ids}" == '[]' ]]; then return 0; fi
@@ -4739,9 +4854,9 @@ mark_approval_ids_used() {
 
 # == losses.sh
 
-# Records that the promotion which began a timeline has been checked for skipped commits. `timeline` is the node's
-# scope, a slash, and the checksum of the timeline's history file. Verification compares all tables after any other
-# failover: see failovers.jq.
+# Records in etcd that a promotion has been checked for skipped commits. After any promotion without this record,
+# verification compares all tables. `timeline` identifies the promotion by the Postgres timeline that it began, as
+# DATABASE:NODE/CHECKSUM, with the checksum of the timeline's history file.
 record_checked_timeline() {
   local timeline="$1"
   # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>
@@ -4758,7 +4873,7 @@ save_acceptance() {
   fields=$(jq -r --arg recovery "${RECOVERY_ID}" \
     '"\(.id) \([.used_acceptance_id | values]) \({$recovery, findings: .accepted_findings})"' <<<"${report}")
   read -r database ids record <<<"${fields}"
-  mark_approval_ids_used "${database}" "${ids}"
+  record_approval_ids_as_applied "${database}" "${ids}"
   # Change: etcdctl put plan-recovery/accepted/<database>
   run etcdctl_timed put "plan-recovery/accepted/${database}" <<<"${record}"
   if [[ "${ids}" == '[]' ]]; then return 0; fi
@@ -4775,7 +4890,7 @@ accept_schema_differences() {
   read -r id differences <<<"${approval}"
   # Change: etcdctl put plan-recovery/schemas/<database>
   base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
-  mark_approval_ids_used "${database}" "[\"${id}\"]"
+  record_approval_ids_as_applied "${database}" "[\"${id}\"]"
 }
 
 # Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at
@@ -4838,7 +4953,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
@@ -4855,56 +4970,6 @@ stop_child_scripts() {
 add_exit_hook() {
   local hook="$1"
   : >"${SHARED_SCRATCH}/exit-hook.${hook}"
-}
-
-# == consequences.sh
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
-
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
-# `effect` must have every value that `description` names.
-announce_planned_effect() {
-  local subject="$1" effect="$2" description="$3"
-  if is_dry_run; then
-    add_to_summary "Consequence: ${subject} ${effect} ${description}"
-  elif ! has_operator_confirmed_script; then
-    return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
-    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
-  else
-    exit_to_confirm_again "${subject} ${description}"
-  fi
-}
-
-# Makes recover.sh repeat the dry run and its prompt.
-exit_to_confirm_again() {
-  local change="$1"
-  info "This has changed since you confirmed: ${change}"
-  request_prompt_for_option --confirm ''
-  exit 75
-}
-
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
-has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
-}
-
-# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible_effect() {
-  local effect="$1"
-  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
-}
-
-# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
-# `show`, and --status omits them.
-print_dry_run_detail() {
-  local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -4941,15 +5006,65 @@ has_generated_config() {
   [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
 }
 
+# == effects.sh
+# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
+# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
+# that the operator has not confirmed.
+
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
+# confirmed, so `effect` must include every value that `description` mentions.
+announce_planned_effect() {
+  local subject="$1" effect="$2" description="$3"
+  if is_dry_run; then
+    add_to_summary "Effect: ${subject} ${effect} ${description}"
+  elif ! has_operator_confirmed_script; then
+    return 0
+  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
+  else
+    exit_to_confirm_again "${subject} ${description}"
+  fi
+}
+
+# Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
-# start than the flush takes.
+# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
+# jq would take longer than writing the event to disk.
 record_event() {
   local kind="$1" fields=("${@:2}")
   local field value event="{\"event\":\"${kind}\""
@@ -4962,8 +5077,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
-# that is refused, records nothing.
+# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
+# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
 record_events() {
   local events="$1"
   local event
@@ -4971,20 +5086,20 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # The colon after the script's name tells an event from a message that happens to look like one.
+  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # An error may quote the rows of a database, and more people can read syslog than this log.
+  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
-# a variable would miss the changes of subshells.
+# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
+# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # == failures.sh
@@ -5048,8 +5163,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -5088,8 +5203,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -5142,7 +5257,7 @@ get_modification_time() { describe_file %Ts "$1"; }
 flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already started it. The process
 # is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
@@ -5169,8 +5284,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
-# is asking, so that the script gives up its lock.
+# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
+# prompting process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -5241,8 +5356,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -5255,7 +5370,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -5267,8 +5382,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -5279,8 +5394,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -5332,8 +5447,8 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -5347,8 +5462,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -5366,8 +5481,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -5404,8 +5519,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -5417,8 +5532,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5577,7 +5693,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -5617,9 +5733,9 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
-require_no_open_question() {
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi
@@ -5657,7 +5773,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -5674,12 +5790,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -5692,13 +5808,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -5728,11 +5845,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5878,7 +5995,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -5886,7 +6003,7 @@ require_commands() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -5913,8 +6030,8 @@ require_base_tools() {
 
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -5958,7 +6075,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  print_review_section_title # the last step may have started another script
+  print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
@@ -5978,7 +6095,7 @@ step() {
   fi
 }
 
-# The dry run of a step of another script only adds its own steps to that script's list.
+# Prints the steps for a dry run. A child script prints no heading, because its steps are part of its parent's list.
 show_steps() {
   if is_step_of_another_script; then
     apply
@@ -6013,13 +6130,13 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
-# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
+# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
 assess_planned_effects() {
-  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
-    describe_consequences
+    describe_effects
   fi
 }
 
@@ -6044,7 +6161,7 @@ move_log_to_disk() {
 end_run() {
   local status="$1"
   local changes errors
-  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
 }
@@ -6060,11 +6177,11 @@ begin_run() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
-  # shellcheck disable=SC2034  # the check records no events
+  # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
@@ -6073,7 +6190,7 @@ begin_run() {
 
   find_terminal_relay
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -6140,7 +6257,7 @@ lock_and_enter_data_dir() {
   LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
-    require_no_open_question
+    require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -6157,7 +6274,7 @@ umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
-TARGET=''             # the host that the script acts on, unless that is its own
+TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

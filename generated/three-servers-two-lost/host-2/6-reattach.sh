@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# host-2/6-reattach.sh: bring host-2 back with its host entry, credentials and databases
+# host-2/6-reattach.sh: bring host-2 back with its host record, credentials and databases
 #
 # Cluster acme. Run as root on host-2 (192.168.104.2).
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
@@ -33,7 +33,7 @@
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   leave_old_cluster:
 #       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
@@ -45,7 +45,7 @@
 #   tag_own_image:
 #       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #   report_unknown_databases:  [if a network partition has not been ruled out]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:15
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 #   ONLY ON RARER PATHS
 #   join_swarm:  [rarely, if this machine is not in the Swarm of $RECOVERY_HOST]
 #       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
@@ -57,23 +57,23 @@
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
 #   leave_old_cluster:
-#       etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  [if etcd has been restored]  @save_recovery_status_to_etcd:3
+#       etcdctl put plan-recovery/incident ...  [rarely, if the operator had decided to replace or retire the host]  [if etcd has been restored]  @save_recovery_status_to_etcd:3
 #       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:11
 #   update_all_patroni_addresses:  [rarely, if this host or the recovery host has moved]
-#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:8
+#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:9
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
 #   start_member:
-#       docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:9
+#       docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:9
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @update_service_node_constraints:11
 #   move_dropped_instances_aside:  [rarely, if this host is back after its instances were dropped]
 #       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:13
-#       etcdctl put plan-recovery/cleared/host-2  @record_host_cleared_of_old_data:3
+#       etcdctl put plan-recovery/cleared/host-2  @record_old_data_set_aside:3
 #   report_database_drift:  [rarely, if a backup is restored]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:15
+#       etcdctl put plan-recovery/repairs/<instance> ...  @warn_of_unknown_instances:14
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -170,12 +170,12 @@ readonly -a CHANGES=(
   'pin_service_to_new_node||  [rarely, if this machine is a new Swarm node]|  docker service update ... --constraint-add node.id==<node> control-plane_host-2'
   'pin_service_to_new_node||  [rarely, if this machine is a new Swarm node]|! docker node demote <old node>'
   'pin_service_to_new_node||  [rarely, if this machine is a new Swarm node]|! docker node rm --force <old node>'
-  'leave_old_cluster|||  etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  [if etcd has been restored]'
+  'leave_old_cluster|||  etcdctl put plan-recovery/incident ...  [rarely, if the operator had decided to replace or retire the host]  [if etcd has been restored]'
   'leave_old_cluster|||  etcdctl member remove <learner>  [rarely, if a failed join has left a learner]'
   'apply_new_address||  [rarely, if this host has moved]|  docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2'
   'update_all_patroni_addresses||  [rarely, if this host or the recovery host has moved]|  write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)'
   'update_all_patroni_addresses||  [rarely, if this host or the recovery host has moved]|  docker stop <container>  (of that instance, if it is running)'
-  'start_member|||  docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]'
+  'start_member|||  docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]'
   'restore_database_services||  [rarely, if this machine is a new Swarm node]|  POST http://localhost/{networks,services}/create  (on Docker'\''s socket, for each one that a database lacks)'
   'restore_database_services||  [rarely, if this machine is a new Swarm node]|  docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>'
   'move_dropped_instances_aside||  [rarely, if this host is back after its instances were dropped]|  mv <an old instance'\''s directory> <next to it>/.before-%{RECOVERY_ID}/...'
@@ -197,7 +197,7 @@ preflight() {
   require_credentials "${DATA_DIR}" "${REJOIN_ADVICE}"
   require_restored_cluster
   require_no_partial_rollback
-  load_host_entries
+  load_host_records
   require_free_address
   wait_for "${DEADLINE_ETCD}" 'the member list' "run triage.sh on ${RECOVERY_HOST}" \
     'voter|learner|absent' probe_etcd_member_role "${HOST}"
@@ -216,7 +216,7 @@ preflight() {
   require_service_matches_inventory "${DATA_DIR}"
   require_synchronized_clock
   assess_swarm_membership manager
-  if ! is_new_node; then require_own_service_placeable; fi
+  if ! is_new_swarm_node; then require_own_service_placeable; fi
 }
 
 apply() {
@@ -225,7 +225,7 @@ apply() {
     step "6.1a Join the Swarm of ${RECOVERY_HOST}, which stops the containers of any other Swarm" join_swarm
   fi
   # Rarely: this machine is a new Swarm node
-  if is_new_node; then step "6.1a Pin ${SERVICE} to this node" pin_service_to_new_node; fi
+  if is_new_swarm_node; then step "6.1a Pin ${SERVICE} to this Swarm node" pin_service_to_new_node; fi
   if [[ "${MEMBERSHIP}" != 'voter' ]]; then
     step "6.1a, 6.1b Stop ${SERVICE}, and move its etcd/ to ${DATA_DIR}/${RUN_DIR}/before" leave_old_cluster
   fi
@@ -237,7 +237,7 @@ apply() {
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
   step '6.1f Tag the Control Plane image, if this host knows it only by digest' tag_own_image
   # Rarely: this machine is a new Swarm node
-  if is_new_node || has_marker_file new-node; then
+  if is_new_swarm_node || has_marker_file new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
   fi
   check_pending_instance_cleanup
@@ -253,21 +253,21 @@ apply() {
   step '6.1f If a database node or instance is waiting, start databases/promote.sh' run_promote_script_if_needed
 }
 
-describe_consequences() {
+describe_effects() {
   announce_planned_effect "${HOST}" rejoins 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
   add_irreversible_effect 'rejoining, after which there is no rollback'
   announce_swarm_membership
-  if is_new_node; then announce_node_replacement "${HOST}"; fi
+  if is_new_swarm_node; then announce_swarm_node_replacement "${HOST}"; fi
   announce_returning_instances
 }
 
 exit_if_already_rejoined() {
-  # Without a .done file, the last run was cut short.
+  # Without a .done file, the previous run of this script was interrupted, and has to be finished.
   if is_recovery_dir_current && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi
   if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
-# Requires that a host that is already a voting member still has the disk with which it joined.
+# Exits unless a host that is already a voting member still has the disk with which it joined.
 require_data_of_this_recovery() {
   if is_service_start_allowed || { is_recovery_dir_current && is_original_etcd_moved_aside; } \
     || has_joined "${HOST}" "${API_URL}"; then
@@ -277,17 +277,17 @@ require_data_of_this_recovery() {
     "if it has just joined, run this script again in a minute. If that disk is lost, ${REJOIN_ADVICE}"
 }
 
-# Requires that the cluster still has this host's entry, from Control Plane 0.7 or later.
+# Exits unless the cluster still has this host's record, written by Control Plane 0.7 or later.
 require_reattachable_host() {
   local mode
   if ! is_registered "${HOST}"; then
-    die 78 "the cluster has no host entry for ${HOST}" "join it as a new host: run ${HOST}/6-join.sh"
+    die 78 "the cluster has no host record for ${HOST}" "join it as a new host: run ${HOST}/6-join.sh"
   fi
   mode=$(get_host_field "${HOST}" .etcd_mode)
   if [[ -z "${mode}" ]]; then die 78 'a Control Plane older than 0.7 cannot reattach a host' "${REJOIN_ADVICE}"; fi
 }
 
-# Requires that no other server is joining. etcd admits one learner at a time.
+# Exits unless no other server is joining. etcd admits one learner at a time.
 require_no_other_learner() {
   local learner
   if [[ "${MEMBERSHIP}" == 'learner' ]]; then return; fi
@@ -302,7 +302,7 @@ require_no_other_learner() {
 report_old_cluster() {
   local voters hosts host
   voters=$(get_voters)
-  hosts=$(list_old_cluster_hosts "${voters}" 1.3)
+  hosts=$(probe_old_cluster "${voters}" 1.3 | select_servers_in_state serving)
   for host in ${hosts}; do report_split_brain "${host}"; done
 }
 
@@ -374,9 +374,10 @@ start_member() {
 
 # == changes.sh
 
-# Prints the changes of one step, or of all steps, with current addresses and values filled in. A row of CHANGES has four
-# fields: the step's function, the option that the change needs, the conditions of the step, and the change. The list for
-# one step omits its conditions, because a dry run shows a step only when they are met.
+# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
+# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
+# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
+# only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -484,9 +485,8 @@ block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
 # expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
+# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
+# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
@@ -496,7 +496,7 @@ load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
   declare -gA LOST_HOST_ACTION_OF=()
-  if is_restoring; then
+  if is_restoring_etcd; then
     if has_marker_file fates; then entries=$(<"${RUN_DIR}/fates"); fi
   elif [[ "${record}" == open* ]]; then
     entries="${record#open}"
@@ -509,32 +509,32 @@ load_lost_host_decisions() {
 forget_lost_host_decision() {
   local host="$1"
   local record=''
-  if ! is_restoring; then record=$(get_recovery_status_from_etcd); fi
+  if ! is_restoring_etcd; then record=$(get_recovery_status_from_etcd); fi
   load_lost_host_decisions "${record}"
   if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then return 0; fi
   unset 'LOST_HOST_ACTION_OF[${host}]'
-  # Rarely: the host had been given up
+  # Rarely: the operator had decided to replace or retire the host
   save_lost_host_decisions
 }
 
 # Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
-is_restoring() {
+is_restoring_etcd() {
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_recovery_in_state begun restored started && ! has_finished_phase_4
 }
 
 # == incident.sh
 # The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#   open HOST=ACTION...               the hosts have not been verified since the restore or the last removal. ACTION is
 #                                     the operator's decision to replace or retire that host: see decisions.sh
 #   checked                           the hosts have passed verification, but the databases have not yet
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` needs a repair or is at risk, which nobody has accepted
+#                                     listed with `repair:` needs a repair, or has a risk that nobody has accepted
 
 get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
 # ==== 4. Service ======================================================================================================
 # This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+# own version of these functions, and a script has only one, so later modules need not tell them apart.
 #
 # Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, PLAN, PREPARE_SCRIPT, RECOVERY_API,
 #   RECOVERY_ETCD, RECOVERY_HOST, RECOVERY_MANAGER, REJOIN_ADVICE
@@ -560,19 +560,19 @@ kill_containers() {
 }
 
 # Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
-# no Swarm manager: the service's gate (a bind mount of a missing directory) keeps Swarm from restarting it.
+# no Swarm manager: the start guard (a bind mount of a missing directory) keeps Swarm from restarting it.
 # When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
 # Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
-# caller must first open the gate, by creating the directory without which the service cannot start.
+# caller must first create the directory that the service's start guard requires (see allow_service_start).
 start_returning_service() {
   local recovery_id="$1"
   local replicas
-  # Swarm starts the service by itself once the gate directory exists, unless a rollback has scaled the service to 0.
+  # Swarm starts the service once the start guard's directory exists, unless a rollback has scaled the service to 0.
   replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
   # Rarely: a rollback has scaled it down
-  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
+  # Change: docker service update --replicas 1 ... --mount-add <start guard> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
@@ -601,7 +601,7 @@ require_no_service_error() {
 }
 
 # Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
-# trying after one failure to rejoin a Swarm that was revived without it.
+# trying if it fails once to rejoin the Swarm after --force-new-cluster was run on another manager.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -699,8 +699,8 @@ make_credentials_synchronous() {
   fi
 }
 
-# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
-# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
+# Tells the operator of a client host to run sync after the join. A client host is joined by a script on the recovery
+# host, which cannot flush the client's disk. A server needs no advice, because it runs its own script, which does.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
@@ -710,10 +710,10 @@ advise_flushing_credentials() {
 flush_credentials() { run flush_to_disk generated.config.json certificates/* certificates .; }
 
 # ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Clients for etcd and the Control Plane's API, and a temporary etcd for reading and editing etcd data while the Control Plane is stopped or has no quorum.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS
+# Sets: HOST_RECORDS, HOST_STATES, REGISTERED_HOSTS
 
 # == etcd-client.sh
 
@@ -748,7 +748,7 @@ report_fault_tolerance() {
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
+# by looking for the key of this host's own record.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -843,7 +843,7 @@ print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $
 # State in plan-recovery/, on disk or in etcd: snapshots
 
 # == images.sh
-# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+# Makes sure that container images are available, even without a registry or with pulls disabled. See no-registry.md.
 
 has_image() {
   local image="$1"
@@ -910,14 +910,14 @@ has_tag() {
 #
 # Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
 # whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
-# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Rule: a host whose instances were dropped gets no new ones until it has set their data aside, and has recorded that in
+# the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
-# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
-# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
-# re-add script runs there and inspects the disk itself.
+# Prints nothing unless this host still has to set the data of its dropped instances aside. On the recovery host, prints
+# the directories to move. On any other host, prints the databases that are waiting for this host to confirm in etcd
+# that it has moved their directories. The recovery host need not confirm anything, because the script that adds the
+# instances back runs there, and inspects the disk itself.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -927,8 +927,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
-# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
+# Prints the directories of this host's instances that have been dropped. etcd's list of removed hosts is not proof of
+# that, because it is written before the API request, which may fail. So each database's current spec is checked too.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -959,8 +959,8 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
+# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
@@ -973,6 +973,7 @@ read_etcd_database_state() {
   printf '%s\n' "${records}"
 }
 
+# Reads the keys for read_etcd_database_state in one etcd transaction. Fails if `root` is not the right key prefix.
 read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
@@ -988,11 +989,11 @@ read_etcd_state_under_key_root() {
 
 # == decode-records.jq
 
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. So an instance counts as quarantined only if
-# the creation time in its quarantine record matches the instance's own.
+# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
+# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
+# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
+# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -1064,9 +1065,9 @@ jq_list_dropped_directories() {
 # ==== 10. Databases ===================================================================================================
 
 # == drift.sh
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Neither does
-# the data of a server that was cut off while the others kept running. Once such data has been restored, these functions
-# find and report those databases. They delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
+# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
+# running. These functions delete nothing.
 
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
@@ -1093,11 +1094,10 @@ list_local_instances() {
   done
 }
 
-# Records and prints a warning for each instance on this host that the restored data lacks. The restored etcd has
-# no login for such an instance, so the node picks a primary without considering it, even though it may have the newest
-# commits.
+# Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
+# an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
 warn_of_unknown_instances() {
-  local instances unknown when scope instance note
+  local instances unknown when scope instance warning
   instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
@@ -1105,11 +1105,11 @@ warn_of_unknown_instances() {
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    note="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
+    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
 data before you add it again, which rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
-    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
-    warn "${note}"
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${warning}" </dev/null
+    warn "${warning}"
   done <<<"${unknown}"
 }
 
@@ -1195,7 +1195,7 @@ run_promote_script() {
 
 # == machine.sh
 
-# Requires that this is the script's host, and that it has the tools that every script needs.
+# Exits unless this machine is the host that the script is meant for, and has the tools that every script needs.
 require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1232,8 +1232,8 @@ require_machine_id() {
 
 require_service_manager() { require_commands 'docker'; }
 
-# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+# Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
+# cluster would look lost. With the wrong directory, the scripts could restore an outdated copy of the data.
 require_service_matches_inventory() {
   local container service
   container=$(get_latest_container)
@@ -1336,7 +1336,7 @@ list_nat_addresses() {
   done </etc/plan-nat-addresses
 }
 
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+# Succeeds if a host name or address belongs to this machine, either on a network interface or through NAT.
 is_own_address() {
   local address="$1"
   local translated ip_addresses ip_address
@@ -1371,10 +1371,10 @@ require_hairpin_nat() {
 
 # == swarm/power-cut.sh
 
-# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate.
 # Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
-# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
-# init --force-new-cluster", which renews an expired certificate.
+# takes 20 s to answer without a Swarm leader. The argument is `force-new-cluster` if the calling script can run "docker
+# swarm init --force-new-cluster", which renews an expired certificate.
 require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -1383,8 +1383,8 @@ require_working_disk_and_clock() {
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+  if [[ "${purpose}" == 'force-new-cluster' ]] && can_renew_expired_swarm_cert "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: forcing a new Swarm cluster renews the certificate, but only while this manager is still running"
     return
   fi
   require_clock_in_cert_validity "${certificate}" \
@@ -1432,7 +1432,7 @@ require_hostname_constraints_met() {
   done <<<"${constraints}"
 }
 
-# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+# Exits unless this machine's host name meets the placement constraints of its service, if those can be read.
 require_own_service_placeable() {
   local service
   service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
@@ -1443,7 +1443,7 @@ require_own_service_placeable() {
 # After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
 # report the real cause first.
 
-# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+# Exits unless the current time is within a certificate's validity period. Skips a certificate that cannot be read.
 require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
@@ -1468,8 +1468,8 @@ require_writable_directory() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
+# exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -1499,7 +1499,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+# Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
@@ -1525,9 +1525,10 @@ get_latest_container() {
 }
 
 # == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, a second --mount-add strands the task that is
-# waiting for a lost server, and the others here fail the second time.
+# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
+# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
+# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
+# checked here fail when they are repeated.
 
 # If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
 # timeout, comparing the spec shows whether the update has taken effect.
@@ -1538,7 +1539,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
+# again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -1584,7 +1586,7 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints the body of a successful GET on the recovery host, or fails.
+# Sends a GET request to the recovery host's API, and prints the response body. Fails on an HTTP error.
 api_get() {
   local path="$1"
   api_request 15 -f "${RECOVERY_API}${path}"
@@ -1623,28 +1625,28 @@ probe_api() {
   esac
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
 # of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
+read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
+  # shellcheck disable=SC2034  # not every script reads HOST_RECORDS
+  HOST_RECORDS="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # not every script reads REGISTERED_HOSTS
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   detect_new_server_addresses "${HOST_STATES}"
 }
 
-load_host_entries() {
-  if ! read_host_entries; then
+load_host_records() {
+  if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the Swarm node ID in the Control Plane's entry for a host, or nothing.
+# Prints the Swarm node ID in a host's record in the Control Plane, or nothing.
 get_registered_swarm_node_id() {
   local host="$1"
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
@@ -1655,13 +1657,13 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
-# Prints a field of a host entry, given as a jq path, or nothing.
+# Prints a field of a host's record in the Control Plane, given as a jq path, or nothing.
 get_host_field() {
   local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_RECORDS}"
 }
 
-# Requires that this host's clock is within 15 s of the recovery host's.
+# Exits unless this host's clock is within 15 s of the recovery host's.
 # The Control Plane lists a host whose clock is 30 s off as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
@@ -1677,7 +1679,7 @@ require_synchronized_clock() {
   fi
 }
 
-# Requires that this machine has any certificates that the API asks for.
+# Exits unless this machine has the certificate files that are needed to call the API, if it uses TLS.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do
@@ -1691,8 +1693,8 @@ require_api_certificates() {
 
 # == credentials.sh
 
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
+# for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1709,8 +1711,8 @@ require_credentials() {
   fi
 }
 
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
+# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -1719,7 +1721,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
-# Requires that ca.crt is not the only damaged file. Every host has the same one, so a copy is all that this host needs.
+# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1768,15 +1770,15 @@ load_credentials() {
 
 # == run-directory.sh
 
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
+# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
+# come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
 exit_already_done() {
-  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the phase that has started this script says so
+  if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
@@ -1790,42 +1792,45 @@ is_recovery_of_this_bundle() {
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Requires that no rollback was interrupted on this host.
+# Exits unless any rollback that was begun on this host has finished.
 require_no_partial_rollback() {
   if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' 'finish it: run rollback.sh again'
   fi
 }
 
+# Succeeds if RUN_DIR belongs to the recovery RECOVERY_ID, and that recovery has not been abandoned.
 is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
-# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
-# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
-# RUN_DIR to free space never keeps a service from starting.
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires a directory that exists only on
+# hosts whose etcd data belongs to this recovery, so a server with old data stays down. That directory is outside
+# RUN_DIR, so that deleting RUN_DIR to free space never keeps a service from starting.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+# Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
+get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# Exits unless etcd answers, accepts this host's certificate and password, and was restored with this bundle. Sets
 # RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
+  if ! { RECOVERY_ID=$(get_recovery_id_from_etcd); } 2>"${SCRATCH}/error"; then
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
       "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   require_matching_recovery_number
 }
 
+# Exits with specific advice if an error from etcdctl shows a rejected password or a failed TLS handshake.
 require_accepted_login() {
   local error="$1"
   if is_login_denied "${error}"; then
@@ -1863,7 +1868,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# etcdctl looks up the name in its endpoint itself, within its own time limit, and waits 5 s for each dead name server.
+# Adds 10 s to a timeout if etcdctl's endpoint is a host name. The name lookup counts towards etcdctl's timeout, and
+# takes 5 s for each dead name server.
 add_time_for_name_lookup() {
   local seconds="$1"
   if [[ "${ETCDCTL_ENDPOINTS:-}" =~ //[0-9.-]*[A-Za-z][^/:]*:[0-9]+$ ]]; then seconds=$((seconds + 10)); fi
@@ -1920,8 +1926,8 @@ has_finished_job() {
   return 1
 }
 
-# A finished job leaves the file JOB.HOST.done, with the host that it has acted on. Earlier releases named that file
-# after the script, as in 05-remove-host-2-on-host-1.sh.done.
+# Succeeds if a job (a kind of script) has finished for the given host, and so has left the file JOB.HOST.done. Earlier
+# releases named that file after the script, as in 05-remove-host-2-on-host-1.sh.done.
 has_finished_job_for() {
   local host="$1" directory="$2" job="$3"
   local script="${job#client-}"
@@ -1955,7 +1961,7 @@ get_recovery_state() {
 # Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
 # superseded.
 #   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+#   on any other host      none, begun, cleared (the host has set its old etcd data aside), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_finished_job "${directory}" verify || [[ -e "${directory}/closed" ]]; then
@@ -1977,9 +1983,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
-# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
-# only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
+# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
+# `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2013,7 +2019,7 @@ load_new_addresses() {
     done <"${directory}/plan-recovery/addresses"
     break
   done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  # shellcheck disable=SC2034  # only the scripts that save address changes read it
   SAVED_ADDRESS_CHANGES=$(if has_any_address_changed; then list_address_changes; fi)
   if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
   for move in ${moves//,/ }; do
@@ -2064,8 +2070,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
-# server is ignored if a new address is already known for that server, because the entry may still have the old one.
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
+# its new address is already known, the API's address for it is ignored, because that may still be the old one.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2116,13 +2122,13 @@ list_address_changes() {
 
 # == relocation.sh
 
-# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
-# or have been added at it.
+# Exits unless this host's new address, if it has moved, belongs to no other host. The address can be taken because
+# another host has moved to it, or has been added to the cluster with it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
   owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
-    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_RECORDS}")
   if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
     die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
   fi
@@ -2164,27 +2170,28 @@ is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
 # the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that accepts connections but does not answer.
+# `HOST unknown` for each that may have one.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
-  local host outsiders=''
+  local host state answers found outsiders=''
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${voters}"; then outsiders+=" ${host}"; fi
   done
-  query_each_in_parallel "${outsiders}" probe_server_outside_cluster "${seconds}"
+  answers=$(query_each_in_parallel "${outsiders}" describe_server "${seconds}" | sed '/ unreachable$/d')
+  if [[ -z "${answers}" ]]; then return 0; fi
+  found=$(jq_find_old_cluster -Rnr --arg voters "${voters}" <<<"${answers}")
+  if [[ -z "${found}" ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) # a host may have joined just now
+  while read -r host state; do
+    if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+  done <<<"${found}"
 }
 
-probe_server_outside_cluster() {
-  local seconds="$1" host="$2"
-  local state voters
-  state=$(probe_server "${host}" "${seconds}") || return
-  if ! is_one_of "${state}" serving unknown; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # the host may have joined just now
-  if ! is_listed "${host}" "${voters}"; then echo "${host} ${state}"; fi
+# Reads the output of probe_old_cluster, and prints the servers that are in the given state, separated by spaces.
+select_servers_in_state() {
+  local state="$1"
+  sed -n "s/ ${state}\$//p" | paste -sd ' '
 }
-
-# Prints the servers that run the old cluster, separated by spaces.
-list_old_cluster_hosts() { probe_old_cluster "$1" "$2" | sed -n 's/ serving$//p' | paste -sd ' '; }
 
 # ==== 3. Cluster ======================================================================================================
 
@@ -2235,8 +2242,8 @@ get_revision_from_peer() {
 
 # Prints the state of a server, from the first of its addresses that answers:
 #   serving                          it has a leader
-#   running REVISION VOTERS LEADER   its etcd answers and shows no leader. REVISION may be `unknown`. LEADER is `no` if
-#                                    it has said so itself, and `silent` if it answers only on its peer port
+#   running REVISION VOTERS LEADER   its etcd answers, but shows no leader. REVISION may be `unknown`. LEADER is `no`
+#                                    if etcd reported "no leader", or `silent` if only its peer port answers
 #   uninitialized                    it has no data
 #   unreachable                      no port accepts a connection, which does not prove that it is off
 #   unknown                          a port is open, but there is no usable answer
@@ -2276,6 +2283,74 @@ probe_server_at_urls() {
     echo "${api_state/silent/unknown}"
   fi
 }
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == find-old-cluster.jq
+
+# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
+# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+jq_find_old_cluster() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+    # the result.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
+    # servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
+    # `reportsNoLeader` if it has said that it has no leader.
+
+    # Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
+    # $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
+    # either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
+    def find_other_cluster($cluster):
+      map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
+        else .id | IN($cluster.voters[]) | not end))
+      | ids_in("serving", "running", "unknown") as $up
+      | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
+        def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
+      {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
+    [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
+      | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
+    | find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
+}
+
+# ==== 3. Cluster ======================================================================================================
 
 # == voters.sh
 
@@ -2323,7 +2398,7 @@ map_container_paths() {
 
 # == membership.sh
 
-# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
+# Exits unless this machine is in the recovery host's Swarm, or has a token to join it.
 # Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
 # join, this also reads the join token for the given role.
 assess_swarm_membership() {
@@ -2338,7 +2413,7 @@ assess_swarm_membership() {
     locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
     *)
       die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
-        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to force a new Swarm cluster. If that does not help: docker swarm leave --force"
       ;;
   esac
 }
@@ -2374,6 +2449,7 @@ is_only_manager() {
     <<<"${DOCKER_INFO}"
 }
 
+# Succeeds if the certificates of this Swarm node and of the recovery host have different Swarm IDs.
 has_foreign_swarm_certificate() {
   local docker_root own_id port remote_id
   docker_root=$(get_docker_info .DockerRootDir) || abort
@@ -2419,7 +2495,7 @@ announce_swarm_membership() {
 }
 
 # Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
-is_new_node() {
+is_new_swarm_node() {
   local recorded
   recorded=$(get_registered_swarm_node_id "${HOST}") || abort
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
@@ -2464,7 +2540,8 @@ get_swarm_settings() {
 # == swarm-settings.jq
 
 # Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
+# in docker-state.json.
 jq_swarm_settings() {
   jq '
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
@@ -2495,23 +2572,23 @@ jq_swarm_settings() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# A script in a host's folder has that host's values at its top. These functions look up the values that are not known until
-# run time: which host runs a script that all hosts share, which server is the recovery host, and which host a script acts on.
-# They only choose among the hosts of the inventory. The preflight checks then test the choice against the machine and the cluster.
+# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
+# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
+# functions only choose from the inventory. The preflight checks then verify the choice.
 
-# Takes the recovery host from --recovery-host, or else from the inventory, or else from the argument.
+# Sets RECOVERY_HOST from --recovery-host, or else to the only one that the inventory allows, or else to the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
   host="${OPTIONS['--recovery-host']:-${host}}"
   if [[ -z "${host}" ]]; then
-    die 64 'this script has to be told the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
+    die 64 'this script needs to know which server is the recovery host' 'add --recovery-host HOST, or run bash recover.sh, which finds it'
   fi
   require_possible_recovery_host "${host}"
   use_recovery_host "${host}"
 }
 
-# A server cannot rejoin the cluster through itself.
+# Sets RECOVERY_HOST, and exits if that is this host, because a server can rejoin only through another server.
 select_other_recovery_host() {
   select_recovery_host ''
   if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
@@ -2528,6 +2605,7 @@ require_possible_recovery_host() {
   fi
 }
 
+# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -2549,7 +2627,8 @@ set_rejoin_advice() {
 
 # == swarm/placement.sh
 
-announce_node_replacement() {
+# Adds to the effects that the operator confirms: a new Swarm node replaces the host's old one, which is removed.
+announce_swarm_node_replacement() {
   local host="$1"
   announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
@@ -2560,11 +2639,11 @@ announce_node_replacement() {
 # == returning-instances.sh
 
 announce_returning_instances() {
-  local records consequences
+  local records effects
   records=$(read_etcd_database_state)
-  consequences=$(jq -r --arg host "${HOST}" \
+  effects=$(jq -r --arg host "${HOST}" \
     '.instances[] | select(.host == $host).scope | "\(.) keeps-instance:\($host) keeps its instance on \($host)"' <<<"${records}")
-  announce_planned_effects "${consequences}"
+  announce_planned_effects "${effects}"
   announce_restart_for_new_addresses
   announce_dropped_instances "${records}"
   announce_pending_promotions "${records}"
@@ -2601,9 +2680,9 @@ announce_old_instances() {
 
 # ==== 12. Promotion ===================================================================================================
 
-# == consequences.sh
-# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
-# script that starts it.
+# == effects.sh
+# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
+# script, and of every script that starts it.
 
 announce_held_node() {
   local scope="$1"
@@ -2656,9 +2735,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
-# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
-# the nodes of those instances are about to be held again.
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files in
+# plan-recovery/holds/ can still list a hold that another host has ended. If a rollback has stopped instances, those
+# files are read too, because they list the nodes that will be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2687,34 +2766,6 @@ get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 get_service_spec() {
   local service="$1" filter="$2"
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# == swarm/gate.sh
-
-# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
-# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
-# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
-# settings are saved in labels, from which update_and_unblock_service restores them.
-block_start_until_recovered() {
-  local service="$1" data_dir="$2" recovery_id="$3"
-  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits active_gate limit
-  local -a changes=()
-  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits active_gate <<<"${settings}"
-  # The update must not be repeated. Swarm would keep the task that is waiting for the lost server, but would never
-  # schedule it, because that task now belongs to an earlier version of the service.
-  if [[ "${active_gate}" == "${gate}" ]]; then return 0; fi
-  if [[ -z "${saved_delay}" ]]; then
-    changes=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
-  fi
-  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
-  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
-  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
 # == swarm/new-address.sh
@@ -2759,7 +2810,7 @@ renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
 
-# Prints the node ID in a service's constraints, or nothing.
+# Prints the ID of the Swarm node to which a service is pinned by a node.id constraint, or nothing.
 get_pinned_node() {
   local service="$1"
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
@@ -2785,7 +2836,7 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
+  if [[ -n "${old_node}" ]] && ! is_unknown_swarm_node "${old_node}"; then
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
@@ -2794,13 +2845,41 @@ pin_service() {
   fi
 }
 
-# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
-# other error, the node may still exist.
-is_unknown_node() {
+# Succeeds only if Docker reports that a Swarm node does not exist, for example because it belonged to an earlier Swarm.
+# After any other error, the node may still exist.
+is_unknown_swarm_node() {
   local node="$1"
   local error
   if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
   [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
+# == swarm/start-guard.sh
+
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a start guard to its Swarm
+# service. The guard is a bind mount of a directory that exists only after the recovery script on that server has
+# created it. Until then the task fails and Swarm retries it, so it starts as soon as the directory exists. The
+# service's original settings are saved in labels, from which update_and_unblock_service restores them.
+block_start_until_recovered() {
+  local service="$1" data_dir="$2" recovery_id="$3"
+  local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
+  local settings saved_delay delay mode limits active_guard limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
+  IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
+  # Never add the same guard twice. Swarm would keep the task that is waiting for the lost server, but would never
+  # schedule it, because that task now belongs to an earlier version of the service.
+  if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
+  if [[ -z "${saved_delay}" ]]; then
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
+  # Docker reads a mount as a CSV record.
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
 # == swarm/readdress-environment.jq
@@ -2816,14 +2895,14 @@ jq_readdress_environment() {
     | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
 }
 
-# == swarm/settings-before-gate.jq
+# == swarm/settings-before-guard.jq
 
-# Reads "docker service inspect", and prints the settings that block_start_until_recovered will override, so that they
-# can be restored later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the
-# current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted,
-# because a gated task keeps failing until its host has been recovered, and Swarm must keep retrying it.
-# The last field is the directory of the gate that the service already has, unless the service is scaled down.
-jq_settings_before_gate() {
+# Reads "docker service inspect", and prints the settings that the start guard (block_start_until_recovered) overrides,
+# so that they can be restored later. The fields are separated by semicolons: the restart delay that an earlier start
+# guard has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits
+# have to be lifted, because a guarded task fails until its host has been recovered, and Swarm must keep retrying it.
+# The last field is the directory that an existing start guard mounts, unless the service is scaled down.
+jq_settings_before_guard() {
   jq '
     .[0].Spec | [
       .Labels["plan.recovery.env"] // "",
@@ -2845,7 +2924,7 @@ save_lost_host_decisions() {
   local entries
   entries=$(format_lost_host_decisions)
   record_event decisions hosts="${entries}"
-  if is_restoring; then
+  if is_restoring_etcd; then
     run write_file "${RUN_DIR}/fates" <<<"${entries}"
   else
     # When: etcd has been restored
@@ -2883,8 +2962,8 @@ save_recovery_status_to_etcd() {
 # State in plan-recovery/, on disk or in etcd: snapshots
 
 # == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
+# snapshot is a backup too, but contains no certificates or configuration.
 
 # Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
 # their names, because the clock may have been wrong.
@@ -2898,8 +2977,8 @@ list_archives() {
 }
 
 # == files.sh
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
+# Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
+# this machine, or else from this host's backup archive.
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
 # was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
@@ -2923,93 +3002,7 @@ is_file_system_responding() {
 
 # ==== 8. Swarm ========================================================================================================
 
-# == membership.sh
-
-# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
-join_swarm() {
-  local error
-  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
-  load_swarm_settings
-  if [[ -z "${SWARM_MANAGER}" ]]; then
-    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
-  fi
-  build_join_request >"${SCRATCH}/swarm-join"
-  tag_own_image # leaving a Swarm removes the container that names the image
-  # Rarely: this machine is in another Swarm, or has moved
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    demote_own_swarm_manager
-    leave_swarm
-  fi
-  # Change: POST http://docker/swarm/join (on Docker's socket)
-  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
-    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
-  error=$(<"${SCRATCH}/output")
-  if [[ -z "${error}" ]]; then return; fi
-  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
-  # join, the state is "none" and the wait ends at once.
-  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
-  if [[ "${LAST_STATE}" != member* ]]; then
-    die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
-  fi
-}
-
-# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
-build_join_request() {
-  local address='' listen_address port data_path_address
-  # Without an address, Docker advertises the one from which it reaches the manager.
-  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
-  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
-  listen_address=$(get_saved_address_if_local listenAddress)
-  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
-  data_path_address=$(get_saved_address_if_local dataPathAddress)
-  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
-    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
-      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
-}
-
-# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
-# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
-demote_own_swarm_manager() {
-  local node state
-  has_own_address_changed || return 0
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # the Swarm has no leader
-  if [[ "${state}" != 'ready' ]]; then return 0; fi
-  # Change: docker node demote <this node>
-  run docker_retry node demote "${node}"
-  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
-    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
-}
-
-probe_manager_role() {
-  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
-} 2>/dev/null
-
-wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
-    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
-}
-
-pin_service_here() {
-  local node
-  wait_to_become_manager
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  pin_service "${SERVICE}" "${node}"
-}
-
-# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
-# their own, and their Swarm shows the recovery host as down.
-probe_recovery_node() {
-  local node
-  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
-  probe_node "${node}"
-}
-
-# == revival.sh
+# == force-new-cluster.sh
 
 # Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
 # name to loopback, so the fallback is the source address of this machine's route to a server.
@@ -3034,6 +3027,93 @@ get_advertise_address() {
 get_source_address() {
   local ip_address="$1"
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == membership.sh
+
+# Joins the recovery host's Swarm. This uses Docker's API, because the CLI would expose the token in the process list.
+join_swarm() {
+  local error
+  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
+  load_swarm_settings
+  if [[ -z "${SWARM_MANAGER}" ]]; then
+    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
+  fi
+  build_join_request >"${SCRATCH}/swarm-join"
+  tag_own_image # do this first: the image name is read from a container that leaving the Swarm removes
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    demote_own_swarm_manager
+    leave_swarm
+  fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
+  error=$(<"${SCRATCH}/output")
+  if [[ -z "${error}" ]]; then return; fi
+  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
+  # join, the state is "none" and the wait ends at once.
+  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
+  if [[ "${LAST_STATE}" != member* ]]; then
+    die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
+  fi
+}
+
+# Prints the JSON body of Docker's request to join a Swarm. Unless the saved Swarm settings have a listen port, this
+# machine listens on the same port as the manager.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # Without an address, Docker advertises the one from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_saved_address_if_local listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
+}
+
+# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
+# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
+demote_own_swarm_manager() {
+  local node state
+  has_own_address_changed || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_swarm_node) || return 0; fi # the Swarm has no leader
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
+    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
+} 2>/dev/null
+
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
+}
+
+pin_service_here() {
+  local node
+  wait_to_become_manager
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  pin_service "${SERVICE}" "${node}"
+}
+
+# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
+# their own, and their Swarm shows the recovery host as down.
+probe_recovery_swarm_node() {
+  local node
+  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
+  probe_node "${node}"
 }
 
 # == settings.sh
@@ -3067,8 +3147,8 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Prints the named address from the settings, but only if this machine still has that address. The settings may come
-# from a lost machine or a former network.
+# Prints an address from the saved Swarm settings, such as listenAddress, but only if this machine still has that
+# address. The settings may come from a lost machine or a former network.
 get_saved_address_if_local() {
   local name="$1"
   local address
@@ -3156,6 +3236,7 @@ update_all_patroni_addresses() {
   done <<<"${files}"
 }
 
+# Corrects the addresses of one instance. A marker file exists until its restart, so that a rerun still restarts it.
 update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
@@ -3173,8 +3254,8 @@ update_patroni_addresses() {
 }
 
 # == swarm/database-services.sh
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
-# but cannot deploy them again by itself: every update needs a running primary.
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
+# cannot deploy them again by itself: it does that only in a database update, which needs a running primary.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
@@ -3287,7 +3368,7 @@ jq_build_swarm_requests() {
 
 # == cleared-hosts.sh
 
-record_host_cleared_of_old_data() {
+record_old_data_set_aside() {
   local host="$1"
   # Change: etcdctl put plan-recovery/cleared/${host}
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
@@ -3302,7 +3383,7 @@ move_dropped_instances_aside() {
   exit_if_any_is_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
-  record_host_cleared_of_old_data "${HOST}"
+  record_old_data_set_aside "${HOST}"
 }
 
 # == old-instances.sh
@@ -3312,7 +3393,7 @@ exit_if_any_is_mount_point() {
   local directory
   while IFS= read -r directory; do
     if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
-      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
+      die "${status}" "${directory} contains a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi
   done <<<"${directories}"
@@ -3397,7 +3478,7 @@ run_bundle_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script "${name%.sh}" "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  # Status 3 ends a dry run that has passed. After any other, the script has printed its own error.
+  # Status 3 means that a dry run has passed. With any other failure, the child has already printed its own error.
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
@@ -3408,65 +3489,6 @@ stop_child_scripts() {
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     wait_for_process "${DEADLINE_FRESH}" "${pid}"
   done
-}
-
-# == consequences.sh
-# A consequence is an effect of a script, such as "host-2 is removed". An interactive recover.sh asks the operator to
-# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
-# stops if it finds one that the operator has not confirmed.
-
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` is one word: its kind, and then any fields, each after a colon. Only those two are compared, so
-# `effect` must have every value that `description` names.
-announce_planned_effect() {
-  local subject="$1" effect="$2" description="$3"
-  if is_dry_run; then
-    add_to_summary "Consequence: ${subject} ${effect} ${description}"
-  elif ! has_operator_confirmed_script; then
-    return 0
-  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
-    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
-  else
-    exit_to_confirm_again "${subject} ${description}"
-  fi
-}
-
-# Makes recover.sh repeat the dry run and its prompt.
-exit_to_confirm_again() {
-  local change="$1"
-  info "This has changed since you confirmed: ${change}"
-  request_prompt_for_option --confirm ''
-  exit 75
-}
-
-# Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
-announce_planned_effects() {
-  local consequences="$1"
-  local subject effect description
-  while read -r subject effect description; do
-    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${effect}" "${description}"; fi
-  done <<<"${consequences}"
-}
-
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
-has_operator_confirmed_script() {
-  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
-}
-
-# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
-add_irreversible_effect() {
-  local effect="$1"
-  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
-}
-
-# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
-# `show`, and --status omits them.
-print_dry_run_detail() {
-  local text="$1"
-  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -3486,20 +3508,20 @@ has_any_file() {
   return 1
 }
 
-# Requires that the data is writable, and has no symlink or mount point in it.
+# Exits unless the etcd data and credentials are writable, and contain no symlink or mount point.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_movable_etcd_data() {
-  local path obstacles
+  local path blockers
   local -a renamed=(etcd certificates generated.config.json)
-  obstacles=$(
+  blockers=$(
     for path in "${renamed[@]}"; do
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_mounts_blocking_rename
   )
-  if [[ -n "${obstacles}" ]]; then
-    die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
+  if [[ -n "${blockers}" ]]; then
+    die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
       'replace it with a real directory or file holding the same data'
   fi
   for path in . "${renamed[@]}"; do
@@ -3533,7 +3555,7 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Like write_file, for a file that exists. Its owner and mode stay, and its old contents are kept as PATH.old.
+# Atomically replaces a file with standard input. Keeps its owner and mode, and saves the old contents as PATH.old.
 rewrite_file() {
   local path="$1"
   cat >"${SCRATCH}/rewritten"
@@ -3553,15 +3575,74 @@ has_generated_config() {
   [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
 }
 
+# == effects.sh
+# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
+# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
+# that the operator has not confirmed.
+
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
+# confirmed, so `effect` must include every value that `description` mentions.
+announce_planned_effect() {
+  local subject="$1" effect="$2" description="$3"
+  if is_dry_run; then
+    add_to_summary "Effect: ${subject} ${effect} ${description}"
+  elif ! has_operator_confirmed_script; then
+    return 0
+  elif has_match -xF -- "Confirmed: ${subject} ${effect}" /dev/fd/8; then
+    record_event confirmed subject="${subject}" effect="${effect}" outcome="${description}"
+  else
+    exit_to_confirm_again "${subject} ${description}"
+  fi
+}
+
+# Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
+exit_to_confirm_again() {
+  local change="$1"
+  info "This has changed since you confirmed: ${change}"
+  request_prompt_for_option --confirm ''
+  exit 75
+}
+
+# Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
+announce_planned_effects() {
+  local effects="$1"
+  local subject effect description
+  while read -r subject effect description; do
+    if [[ -n "${subject}" ]]; then announce_planned_effect "${subject}" "${effect}" "${description}"; fi
+  done <<<"${effects}"
+}
+
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
+has_operator_confirmed_script() {
+  can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
+add_irreversible_effect() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
+print_dry_run_detail() {
+  local text="$1"
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == events.sh
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
-# Problem: messages get reworded, and a power cut takes the end of a log with it.
+# Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
 # Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
 # a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
 
-# Records an event of the given kind. Each further argument is NAME=VALUE. This does not use jq, which takes longer to
-# start than the flush takes.
+# Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
+# jq would take longer than writing the event to disk.
 record_event() {
   local kind="$1" fields=("${@:2}")
   local field value event="{\"event\":\"${kind}\""
@@ -3574,8 +3655,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the log is on disk, they wait in EVENT_QUEUE. So a dry run, or a run
-# that is refused, records nothing.
+# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
+# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
 record_events() {
   local events="$1"
   local event
@@ -3583,20 +3664,20 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # The colon after the script's name tells an event from a message that happens to look like one.
+  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # An error may quote the rows of a database, and more people can read syslog than this log.
+  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it for the run's last event. The count is the size of a file, because
-# a variable would miss the changes of subshells.
+# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
+# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"
-  printf . 2>/dev/null >>"${CHANGE_TALLY:-/dev/null}" || true
+  printf . 2>/dev/null >>"${CHANGE_COUNT_FILE:-/dev/null}" || true
 }
 
 # Tells the operator that data is lost or at risk, and records it.
@@ -3667,8 +3748,8 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded, or if
-# its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
+# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
+# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
 # operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
 # error, programs often also report that their input is invalid.
 has_expected_outcome() {
@@ -3707,8 +3788,8 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Succeeds if a program has answered yes or no, and reports any other failure. The first argument is a pattern for the
-# exit status and message with which that program answers no.
+# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
+# pattern for the exit status and output of such an answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
@@ -3779,7 +3860,7 @@ flush_tree_to_disk() {
 }
 
 # == heartbeat.sh
-# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+# Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
 # Starts the background process that prints "Still working", unless a parent script has already started it. The process
 # is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
@@ -3806,8 +3887,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the session drops during a prompt, this ends the process that
-# is asking, so that the script gives up its lock.
+# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
+# prompting process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -3867,8 +3948,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. That is
-# enough to look for a match. A probe needs look_up_host.
+# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
+# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -3881,7 +3962,7 @@ get_ip_addresses() {
   fi
 }
 
-# Like get_ip_addresses, but exits unless a name without addresses is known not to exist, because its host may be running.
+# Prints the IP addresses of a host. Exits if no name server answers, because the host would wrongly appear to be down.
 look_up_host() {
   local address="$1"
   local ip_addresses
@@ -3893,8 +3974,8 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. A lost zone often contains a name server, so the resolver tries the next one after
-# 1 s, in place of its usual 5 s.
+# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
+# the next one after 1 s instead of the usual 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
@@ -3905,8 +3986,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent exits with the same status if no name server answers,
-# but bash prints the reason.
+# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
+# not answer, so this tries to connect with bash, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -3915,8 +3996,9 @@ is_name_unknown() {
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
-# Requires that the resolver, as it is configured, answers quickly. The Control Plane gives up after 5 s, which is just how
-# long it waits for a lost name server, so it could not start. The first lookup lets a cache or a stub resolver notice the loss.
+# Exits unless name lookups are fast with this machine's resolver settings. The resolver waits 5 s for a dead name
+# server, and the Control Plane times out after the same 5 s, so it could not start. Only the second lookup is timed,
+# because the first lets a DNS cache or stub resolver notice the dead server.
 require_quick_name_lookup() {
   local address="$1"
   local status=0 timed_out=124
@@ -3972,8 +4054,8 @@ get_url_with_address() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. The seconds do not include the time
-# that it takes to look up a name.
+# Opens a TCP connection to a URL or HOST:PORT, and prints `open`, `refused` or `silent` (no answer). The timeout does
+# not include the name lookup.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local ip_addresses ip_address state best='silent'
@@ -3987,8 +4069,8 @@ probe_port() {
   echo "${best}"
 }
 
-# This reads the error message, because bash has no distinct exit status for a refused connection. Fails if the error is
-# this machine's own, because a server that is wrongly taken for silent could have quorum.
+# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
+# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4006,8 +4088,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if the error of a connection means that the network does not lead to the address. For an IPv4 address,
-# "cannot assign" means that this machine has no free port. For an IPv6 address, it usually means that this machine has no IPv6.
+# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
+# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4036,8 +4118,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl take a missing CA file for a mistake in the command
-  # line, so this returns the status that older versions give it.
+  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
+  # 77 (cannot read the CA file), as older versions do.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -4049,8 +4131,9 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. This machine's own certificates count because a new machine has
-# none, and a power cut can damage them. Such a machine must still get as far as joining the cluster.
+# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
+# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
+# the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4202,7 +4285,7 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
-# Programs get the error and its fix as separate fields: recover.sh in its summary file, and the log and triage.sh in files.
+# Prints an error and its fix, and also saves them separately for recover.sh, the event log and triage.sh to read.
 report_error() {
   local problem="${1//$'\n'/ }" fix="$2"
   info "ERROR: ${problem}"
@@ -4245,7 +4328,7 @@ freeze_process_tree() {
 # Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
 read_typed_line() {
   local question status=0
-  # A script that has the data directory's lock tells others that it is only waiting: see require_no_open_question.
+  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -4258,9 +4341,9 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting for an answer. A connection that has been cut without a trace looks
-# like an operator who is thinking, so only the operator can end that script.
-require_no_open_question() {
+# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
+# session may not have dropped: the operator may simply not have answered yet.
+require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
     if [[ ! -s "${file}" ]]; then continue; fi
@@ -4285,7 +4368,7 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # A key file begins with comments, and a pasted join command with a sentence.
+    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
@@ -4303,7 +4386,7 @@ add_sudo() {
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
   else
-    # The spaces in a quoted path are hidden meanwhile, so that no part of it is taken for a command.
+    # Temporarily replace the spaces in quoted paths, so that no part of a path is mistaken for a command.
     sed -E -e ':hide' -e "s|( '/[^' ]*) ([^']*')|\\1\\x01\\2|; t hide" \
       -e "/^(ERROR|Retrying|Waiting)/! s#(^|[ (\"])(sudo )?(${commands})#\\1sudo \\3#g" -e 's/\x01/ /g'
   fi
@@ -4320,12 +4403,12 @@ get_service_command_pattern() {
 # Notices that the operator's SSH session has dropped.
 #
 # Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A question then gets no end of input, and a script blocks
-# for good once it has printed about 20 KB.
-# Rule: once the relaying process has lost the operator's terminal, a script prints nothing more and ends any question.
-# The log still gets every line.
+# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
+# forever once it has printed about 20 KB.
+# Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
+# every line.
 
-# Sets PLAN_TERMINAL_RELAY to the nearest ancestor that is on another terminal, if there is one. Child scripts inherit it.
+# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
 find_terminal_relay() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
@@ -4338,13 +4421,14 @@ find_terminal_relay() {
   done
 }
 
+# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
   ! read_process_status "${PLAN_TERMINAL_RELAY}" _ terminal || ((terminal == 0))
 }
 
-# Reads the parent and the terminal of a process into the named variables. Without a terminal, that is 0. Fails if the
+# Reads a process's parent PID and terminal number (0 if it has no terminal) into the named variables. Fails if the
 # process does not exist.
 read_process_status() {
   local pid="$1" parent_variable="$2" terminal_variable="$3"
@@ -4374,11 +4458,11 @@ with_timeout() {
   tenths=$((10#${seconds/./} * ${WAIT_FACTOR:-1}))
   read -r started _ </proc/uptime
   timeout -k 3 "$((tenths / 10)).$((tenths % 10))" "${@:2}" <&0 &
-  # Nothing stops a subshell's jobs on exit, so a subshell passes signals on. It signals the whole group, because older
-  # releases of uutils' timeout would leave the program running.
+  # The exit trap does not stop a subshell's background jobs, so forward signals to the program here. Signal its whole
+  # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of timeout report the limit with 125 or 137. A program can exit with those too, so the clock decides.
+  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -4516,7 +4600,7 @@ print_version() {
   if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
-# Requires that the programs that the script calls are installed.
+# Exits unless the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -4524,7 +4608,7 @@ require_commands() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
+# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -4551,8 +4635,8 @@ require_base_tools() {
 
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
-# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
-# like a lock conflict or a damaged file, so this check comes first.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
+# first, because the resulting errors would look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -4596,7 +4680,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
-  print_review_section_title # the last step may have started another script
+  print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
   # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
   # screen it could be confused with the numbers of the scripts.
@@ -4616,7 +4700,7 @@ step() {
   fi
 }
 
-# The dry run of a step of another script only adds its own steps to that script's list.
+# Prints the steps for a dry run. A child script prints no heading, because its steps are part of its parent's list.
 show_steps() {
   if is_step_of_another_script; then
     apply
@@ -4651,13 +4735,13 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_consequences, if it has one, to list what this run will do to each host and database, for
-# the operator to confirm. That function also replaces the header's general list of irreversible changes.
+# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
+# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
 assess_planned_effects() {
-  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
     IRREVERSIBLE=''
-    describe_consequences
+    describe_effects
   fi
 }
 
@@ -4682,7 +4766,7 @@ move_log_to_disk() {
 end_run() {
   local status="$1"
   local changes errors
-  changes=$(<"${CHANGE_TALLY}") errors=$(<"${ERROR_FILE}")
+  changes=$(<"${CHANGE_COUNT_FILE}") errors=$(<"${ERROR_FILE}")
   if [[ -n "${errors}" ]]; then record_event error text="${errors//$'\n'/; }"; fi
   record_event end status="${status}" changes="${#changes}"
 }
@@ -4698,11 +4782,11 @@ begin_run() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
-  # shellcheck disable=SC2034  # the check records no events
+  # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_TALLY="${SCRATCH}/changes" # for the last event
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
   : >"${ERROR_FILE}"
-  : >"${CHANGE_TALLY}"
+  : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
   trap 'report_failed_command "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
@@ -4711,7 +4795,7 @@ begin_run() {
 
   find_terminal_relay
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # see run_part_of_phase
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -4778,7 +4862,7 @@ lock_and_enter_data_dir() {
   LOCK_FD="${PLAN_LOCK_FD:-}" # set if a parent script already holds the lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! take_lock 10 "${LOCK_FD}"; then
-    require_no_open_question
+    require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -4795,7 +4879,7 @@ umask 077
 exec 3>&1
 SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
-TARGET=''             # the host that the script acts on, unless that is its own
+TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
 declare -A OPTIONS=() # the command line, by flag
 main "$@"

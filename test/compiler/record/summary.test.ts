@@ -120,7 +120,7 @@ test('an older log gives the decisions from the options, and the tables from the
       ),
     ),
   ).toEqual([
-    'The operator decided to give up b, c',
+    'The operator decided to remove b, c',
     'Repaired the rows of database app on n1 (2 inserts). Tables in its plan: public."a b" on n1',
   ]);
 });

@@ -70,7 +70,7 @@ test('a team signs subject by subject, and what nobody has signed stays new', as
   expect(names).toContain('function create_swarm');
   expect(names).not.toContain('function force_new_swarm_cluster');
   const text = now && formatReview(now, 'signed.txt');
-  expect(text?.match(/^In subject .*/gmu)).toEqual(['In subject swarm:']);
+  expect(text?.match(/^In module .*/gmu)).toEqual(['In module swarm:']);
   expect(text).toContain(`Nothing is new in: ${others.join(', ')}`);
 });
 
