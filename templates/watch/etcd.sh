@@ -19,7 +19,7 @@ probe_health() {
 }
 
 # Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
-# its peers count it as active for minutes after a power cut.
+# the other members still report it as active for minutes after it has lost power.
 probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
 
 probe_endpoint() {
@@ -30,32 +30,42 @@ probe_endpoint() {
   state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
 }
 
-# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+# Sets HEALTH for each server, HEALTHY_URL (the client URL of a healthy member), VOTERS and UNKNOWN_MEMBERS. The local
+# member is preferred if it is healthy, because in a split brain the others may belong to another cluster.
+# LOCAL_CLUSTER_ID is set only if the member list has come from the healthy local member.
 load_cluster_state() {
-  local results host state client_url peer_url members
-  local -a healthy_peers=() other_peers=()
+  local results host state client_url peer_url response members
+  local -a local_peers=() healthy_peers=() other_peers=()
   local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
   results=$(probe_all_members)
   while read -r host state client_url peer_url; do
     if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
       HEALTH["${host}"]="${state}"
     fi
-    if [[ "${state}" == 'healthy' ]]; then
+    if [[ "${state}" == 'healthy' && "${host}" == "${HOST}" ]]; then
+      local_peers+=("${peer_url}")
+      HEALTHY_URL="${client_url}"
+    elif [[ "${state}" == 'healthy' ]]; then
       healthy_peers+=("${peer_url}")
-      if [[ -z "${HEALTHY_URL}" || "${host}" == "${HOST}" ]]; then HEALTHY_URL="${client_url}"; fi
+      HEALTHY_URL="${HEALTHY_URL:-${client_url}}"
     else
       other_peers+=("${peer_url}")
     fi
   done <<<"${results}"
-  for peer_url in "${healthy_peers[@]}" "${other_peers[@]}"; do
-    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
-      load_member_list "${members}"
-      return
+  for peer_url in "${local_peers[@]}" "${healthy_peers[@]}" "${other_peers[@]}"; do
+    response=$(fetch_from_member --include "${peer_url}/members") || continue
+    members="${response##*$'\r\n'}" # the body follows the last header
+    if [[ "${members}" != '[{'*'}]' ]]; then continue; fi
+    if is_one_of "${peer_url}" "${local_peers[@]}" && [[ "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]]; then
+      LOCAL_CLUSTER_ID="${BASH_REMATCH[1]}"
     fi
+    load_member_list "${members}"
+    return
   done
 }
 
-# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
+# Sets VOTERS and UNKNOWN_MEMBERS from etcd's member list, a JSON array of flat objects. Also probes the health of each
+# member that is not in the inventory, because its vote counts too.
 load_member_list() {
   local list="$1" member name
   local -a members
@@ -91,7 +101,8 @@ probe_has_leader() {
   elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
     echo unknown
   else
-    # A member that restarted without a leader responds only on its peer port.
+    # No client port answers. A member that has restarted without a leader answers only on its peer port, so count the
+    # members that do: if they are fewer than a quorum, there can be no leader.
     for row in "${ENDPOINTS[@]}"; do
       read -r host mode _ _ _ _ peer_url _ <<<"${row}"
       if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
@@ -141,6 +152,21 @@ check_membership() {
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
   if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
     add_check_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+  fi
+}
+
+# Exports which cluster the local member belongs to, so that Prometheus can detect a split brain. This script cannot,
+# because the two clusters may be unable to reach each other. A member without a leader exports nothing, because it
+# accepts no writes. The voting members are included because etcd's --force-new-cluster keeps the cluster ID, and so can
+# a snapshot restore by hand. Neither label changes in a leader election.
+export_cluster_identity() {
+  local IFS=','
+  if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi
+  if [[ -n "${LOCAL_CLUSTER_ID}" ]]; then
+    add_metric etcd_cluster_info 1 'The cluster of the local etcd member, while that member has a leader.' \
+      "etcd_cluster_id=\"${LOCAL_CLUSTER_ID}\",voters=\"${VOTERS[*]}\""
+  else
+    add_check_result "${UNKNOWN}" 'could not read the cluster ID of the local etcd member'
   fi
 }
 

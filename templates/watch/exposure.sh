@@ -1,5 +1,5 @@
 # Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
-# from a file that the last rehearsal (the scheduled test restore) has written.
+# from a file that the last rehearsal has written.
 
 check_host_failure_tolerance() {
   local kind name read_only last_copy off_host age
@@ -33,6 +33,8 @@ check_database_failure_tolerance() {
   fi
 }
 
+# Warns about each database in which a lost node could not be rebuilt. For each database, the last rehearsal has saved
+# the number of blockers, and the number of all problems, which includes those that only may make a rebuild fail.
 check_node_rebuild_blockers() {
   local database blocking all
   if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi

@@ -1,6 +1,7 @@
-# The checks of watch.sh on the local host: certificates, backups and service configuration.
+# The checks of watch.sh on the local host: bundle, certificates, backups, recoveries and service configuration.
 
-# Sets HOST from the etcd user in the data directory, and changes to that directory.
+# Finds out which host this is, sets HOST, and changes to its data directory. The Control Plane's generated.config.json
+# in that directory names the host's etcd user, which is host-ID.
 enter_own_data_dir() {
   local row host data_dir config
   for row in "${ENDPOINTS[@]}"; do
@@ -26,6 +27,15 @@ get_local_endpoint() {
   done
 }
 
+# Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
+# digest does not change the status, because this script also works as a Nagios plugin that is copied by itself.
+export_bundle_digest() {
+  local digest
+  digest=$(get_bundle_digest) || digest='unknown'
+  add_metric bundle_info 1 'The bundle that the monitoring and backup scripts on this host came from.' \
+    "digest=\"${digest:0:12}\""
+}
+
 # Prints the earliest expiry of the given certificates, in epoch seconds. If one is unreadable, prints its path instead,
 # and fails.
 get_earliest_expiry() {
@@ -36,7 +46,7 @@ get_earliest_expiry() {
       printf '%s\n' "${file}"
       return 1
     fi
-    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
+    # Convert the time to ISO 8601, because the date command of uutils (Rust coreutils) cannot read openssl's format.
     read -r month day clock year _ <<<"${not_after#notAfter=}"
     printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
     expiry=$(date -u -d "${timestamp}" +%s) || return
@@ -89,7 +99,7 @@ check_api_certificates() {
   fi
 }
 
-# Prints a field of a status file in plan-recovery/, where backups and test restores record their last result.
+# Prints a field of a status file in plan-recovery/, where backups and rehearsals record their last result.
 get_status_field() {
   local file="plan-recovery/$1" field="$2" key value
   if [[ ! -r "${file}" ]]; then return 1; fi
@@ -135,7 +145,7 @@ check_backup() {
     fi
     completeness=$(get_status_field backup complete)
   else
-    # Earlier releases saved bare snapshots and no status file.
+    # Without a status file, look for the plain etcd snapshots that earlier releases of plan saved as backups.
     for candidate in plan-recovery/snapshots/*.db; do
       if [[ "${candidate}" -nt "${file}" ]]; then
         file="${candidate}"
@@ -162,7 +172,7 @@ check_off_host_copy() {
   fi
 }
 
-# Prints DATABASE:NODE for each database node on which a recovery on this host still blocks the promotion of a primary.
+# Prints DATABASE:NODE for each database node that a recovery on this host still holds (blocks from promotion).
 list_blocked_promotions() {
   local file
   for file in plan-recovery/holds/*:*; do
@@ -182,7 +192,7 @@ check_blocked_promotions() {
 }
 
 # Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster, or may still have
-# old etcd data and only be blocked from starting.
+# old etcd data, which only the start guard keeps them from starting with.
 check_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)

@@ -38,10 +38,14 @@ watch() { # HOST: its metrics take the place of the earlier ones at once
   mv -- "${WORK}/textfiles/$1.new" "${WORK}/textfiles/$1.prom"
 }
 
+old_cluster='etcd_cluster_info:etcd_cluster_id="c1",voters="host-1,host-2,host-3"'
+restored='etcd_cluster_info:etcd_cluster_id="2f",voters="host-1"'
+
+# With within=90m, an alert that has fired at any time counts.
 # simulate 'ALERT:HOST ...' [HOST:METRIC VALUES]...: 90 minutes in which everything is healthy except for these values, a new one every
-# minute; then exactly these alerts fire.
+# minute; then exactly these alerts fire. HOST:METRIC is a pattern, or HOST:METRIC:LABELS for a further series.
 simulate() {
-  local expected="$1" host name
+  local expected="$1" host name metric labels
   local -A values=()
   shift
   for host in host-1 host-2 host-3; do
@@ -58,9 +62,12 @@ simulate() {
     values["${host}:api_certificate_expiry_timestamp_seconds"]='8640000x90'
     values["${host}:watch_timestamp_seconds"]='0+60x90'
     values["${host}:etcd_voters"]='3x90'
+    values["${host}:${old_cluster}"]='1x90'
+    values["${host}:bundle_info:digest=\"a\""]='1x90'
     values["${host}:certificate_expiry_timestamp_seconds"]='8640000x90'
   done
   while (($# > 0)); do
+    if [[ "$1" == *:*:* ]]; then values["$1"]="$2"; fi
     for name in "${!values[@]}"; do
       # shellcheck disable=SC2053  # a pattern
       if [[ "${name}" == $1 ]]; then values["${name}"]="$2"; fi
@@ -70,10 +77,13 @@ simulate() {
   {
     printf '%s\n' "rule_files: [${variant:-default}/before/alerts.yml]" 'evaluation_interval: 1m' 'tests:' '- interval: 1m' '  input_series:'
     for name in "${!values[@]}"; do
-      printf "  - { series: 'plan_%s{cluster=\"acme\",host=\"%s\"}', values: '%s' }\n" "${name#*:}" "${name%%:*}" "${values["${name}"]}"
+      IFS=: read -r host metric labels <<<"${name}"
+      printf "  - { series: 'plan_%s{cluster=\"acme\",host=\"%s\"%s}', values: '%s' }\n" \
+        "${metric}" "${host}" "${labels:+,${labels}}" "${values["${name}"]}"
     done
     printf '%s\n' '  promql_expr_test:' \
-      "  - expr: count by (alertname, host) (ALERTS{alertstate='firing'})" '    eval_time: 90m' '    exp_samples:'
+      "  - expr: count by (alertname, host) (last_over_time(ALERTS{alertstate='firing'}[${within:-30s}]))" \
+      '    eval_time: 90m' '    exp_samples:'
     for name in ${expected}; do
       host="${name#*:}"
       printf "    - { labels: '{alertname=\"ControlPlane%s\"%s}', value: 1 }\n" "${name%:*}" "${host:+,host=\"${host}\"}"
@@ -101,6 +111,24 @@ expect 'a certificate expires in 20 days' simulate 'CertificateEnds:host-1' \
   'host-1:certificate_expiry_timestamp_seconds' '1728000x90'
 expect 'an alarm, and a database near its quota' simulate 'EtcdAlarm:host-1 EtcdNearQuota:host-2' \
   'host-1:etcd_alarm_active' '1x90' 'host-2:etcd_database_bytes' '85x90'
+expect 'a split brain' simulate 'SplitBrain:' "host-1:${old_cluster}" '1x60 stale' "host-1:${restored}" '_x61 1x29'
+expect 'a split brain in which both clusters have the same ID' simulate 'SplitBrain:' \
+  "host-1:${old_cluster}" '_x90' "host-1:${restored/2f/c1}" '1x90'
+within=90m expect 'a leader election is no split brain' simulate '' 'host-[12]:etcd_cluster_info*' '1x40 stale 1x48'
+within=90m expect 'nor is a recovery, in which the servers report each new member a minute apart' simulate '' \
+  '*:etcd_cluster_info*' '1x9 stale' "host-1:${restored}" '_x20 1x10 stale' \
+  "host-1:${restored/host-1/host-1,host-2}" '_x31 1x1 stale' "host-2:${restored/host-1/host-1,host-2}" '_x30 1x3 stale' \
+  "host-1:${old_cluster/c1/2f}" '_x33 1x57' "host-2:${old_cluster/c1/2f}" '_x34 1x56' "host-3:${old_cluster/c1/2f}" '_x32 1x58'
+within=90m expect 'nor are the last metrics of a watch.sh that has stopped' simulate 'NotWatched:host-2' \
+  'host-2:watch_timestamp_seconds' '0+60x30 1800x60' 'host-[13]:etcd_cluster_info*' '1x29 stale' "host-1:${restored}" '_x30 1x60'
+expect 'a server has another bundle' simulate 'BundlesDiffer:' 'host-2:bundle_info*' '_x90' 'host-2:bundle_info:digest="b"' '1x90'
+expect "a server runs an earlier release's watch.sh" simulate 'BundlesDiffer:' 'host-2:*_info*' '_x90'
+expect 'all of them do' simulate '' '*_info*' '_x90'
+expect 'no server can tell its bundle' simulate 'BundlesDiffer:' '*:bundle_info*' '_x90' \
+  'host-1:bundle_info:digest="unknown"' '1x90' 'host-2:bundle_info:digest="unknown"' '1x90' 'host-3:bundle_info:digest="unknown"' '1x90'
+within=90m expect 'a new bundle reaches all servers within 40 minutes' simulate '' \
+  'host-1:bundle_info*' '1x9 stale' 'host-1:bundle_info:digest="b"' '_x10 1x80' \
+  'host-[23]:bundle_info*' '1x49 stale' 'host-2:bundle_info:digest="b"' '_x50 1x40' 'host-3:bundle_info:digest="b"' '_x50 1x40'
 expect 'an unknown member' simulate 'UnknownMembers:host-1' 'host-1:etcd_unknown_members' '1x90'
 expect 'an unfinished recovery' simulate 'RecoveryUnfinished:host-1' 'host-1:recovery_unfinished' '1x90'
 expect 'a promotion hold' simulate 'PromotionHeld:host-1' 'host-1:promotion_holds' '1x90'
@@ -125,7 +153,10 @@ variant=systemd expect 'no start guard' simulate 'StartGuardMissing:host-1' 'hos
 ip link set lo up
 mkdir "${WORK}/textfiles"
 create_watched_host "${WORK}/default" "${WORK}/host"
-sed 's/for: .*/for: 0s/' "${WORK}/default/before/alerts.yml" >"${WORK}/at-once.yml"
+# Prometheus gets the rules as the manual's command rewrites them for a web server.
+ln -s default "${WORK}/acme"
+grep '^sed ' templates/manual/monitoring.md | (cd "${WORK}" && bash -e)
+sed 's/for: .*/for: 0s/' "${WORK}/plan-alerts.yml" >"${WORK}/at-once.yml"
 cat >"${WORK}/prometheus.yml" <<'YAML'
 global: { scrape_interval: 1s, evaluation_interval: 1s }
 rule_files: [at-once.yml]
@@ -140,6 +171,24 @@ expect 'watch.sh has not run yet' \
 for host in host-1 host-2 host-3; do watch "${host}"; done
 expect 'promtool accepts the metrics' promtool check metrics <"${WORK}/textfiles/host-1.prom"
 expect 'all is well on three hosts' firing
+
+restore_on_first_host
+set_cluster_ids 2f c1 c1
+set_states leader off off && watch host-1
+set_states off leader leader && watch host-2 && watch host-3
+split=(ControlPlaneQuorumThin:host-{1,2,3} ControlPlaneSplitBrain:null ControlPlaneVotersChanged:host-1)
+expect 'two clusters that cannot reach each other' firing "${split[@]}"
+link=$(curl -s --noproxy '*' http://127.0.0.1:9090/api/v1/alerts \
+  | jq -r '.data.alerts[] | select(.labels.alertname == "ControlPlaneSplitBrain").annotations.runbook_url')
+expect 'the alert links to the web server' test "${link}" = 'https://wiki.example.com/plan/manual/partition.html#split-brain'
+rm -- "${root}/host-1.members"
+set_cluster_ids c1 c1 c1
+set_states leader leader leader
+for host in host-1 host-2; do watch "${host}"; done
+install_bundle "${WORK}/off-host" && watch host-3
+expect 'host-3 has the bundle of another inventory' firing ControlPlaneBundlesDiffer:null
+install_bundle "${WORK}/default"
+
 set_states leader leader off
 rm -- "${WORK}/textfiles/host-3.prom"
 for host in host-1 host-2; do watch "${host}"; done

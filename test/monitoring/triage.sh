@@ -33,6 +33,10 @@ expect_watch_status() {
   check "${title} (status ${status})" test "${status}" = "${expected}"
 }
 
+get_cluster_labels() {
+  bash "${WORK}/default/before/watch.sh" --metrics | sed -n 's/^plan_etcd_cluster_info{.*,etcd_cluster_id=\(.*\)} 1$/\1/p'
+}
+
 expect_no_text() { check "does not print: $1" test -z "$(grep -F -- "$1" "${stdout}" "${stderr}")"; }
 
 expect_json() {
@@ -153,6 +157,8 @@ printf '%s\n' "time $(date +%s)" "file ${archive}" 'complete yes' \
 expect_watch_status 1 'watch.sh misses only a rehearsal'
 expect_text 'WARNING: no rehearsal found; 3 of 3 voters healthy; an etcd certificate expires in 399 days;'
 expect_text 'quota_used=0%'
+cluster_labels=$(get_cluster_labels)
+check "watch.sh exports its cluster: ${cluster_labels}" grep -qE '^"[0-9a-f]+",voters="(host-.,?){3}"$' <<<"${cluster_labels}"
 TIMEFORMAT='%U %S'
 { time for _ in {1..5}; do bash "${WORK}/default/before/watch.sh" >/dev/null; done; } 2>&1 \
   | awk '{ printf "# watch.sh takes %.0f ms of processor time\n", ($1 + $2) * 200 }'
@@ -174,6 +180,7 @@ expect_status 0 'two of three members'
 expect_text 'Quorum is intact. If a recovery is in progress'
 expect_watch_status 1 'watch.sh warns'
 expect_text 'WARNING: 2 of 3 voters healthy, one more failure'
+check 'and exports the same cluster as before' test "$(get_cluster_labels)" = "${cluster_labels}"
 
 kill_members 2
 wait_for_no_leader
@@ -188,6 +195,7 @@ expect_json '[.verdict.state, .data.state, .data.revision, .hosts[].etcd]' \
 check 'no file was created' diff "${WORK}/files" <(find "${DATA}" | sort)
 expect_watch_status 2 'watch.sh is critical'
 expect_text 'CRITICAL: etcd has no leader: run triage.sh;'
+check 'and exports no cluster' test -z "$(get_cluster_labels)"
 variant=two-servers expect_status 75 'a voter that the inventory lacks may be alive'
 expect_text 'voting members missing from the inventory: host-3'
 variant=systemd expect_status 3 'systemd' --json
@@ -324,6 +332,8 @@ kill_members 3
 wait_for_leader 1 2
 expect_status 78 'two clusters with a leader'
 expect_text 'Split brain'
+check 'after --force-new-cluster, watch.sh exports the same cluster ID with other voters' \
+  test "$(get_cluster_labels)" = "${cluster_labels%%,*},voters=\"host-1\""
 kill_members 2
 expect_status 75 'a single voter, as during a recovery'
 expect_text 'recovery may be in progress'

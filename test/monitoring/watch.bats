@@ -31,6 +31,13 @@ assert_metric() {
   assert_equal "${name} ${found}" "${name} ${expected}"
 }
 
+# Expects the labels of an info metric, other than the cluster and the host. Without any, the metric must be absent.
+assert_labels() {
+  local name="$1" expected="${2:-}" found
+  found=$(bash "${root}/before/watch.sh" --metrics | sed -n "s/^plan_${name}{cluster=\"acme\",host=\"[^\"]*\",\(.*\)} 1$/\1/p")
+  assert_equal "${found}" "${expected}"
+}
+
 @test "a healthy cluster is OK, with every released metric" {
   assert_status_line 0 '3 of 3 voters healthy; an etcd certificate expires in (399|400) days; last backup 0 hours ago'
   for name in voters needed tolerated snapshot_age certificate_days rehearsal_age rehearsal_passed; do
@@ -95,6 +102,38 @@ assert_metric() {
   assert_metric etcd_voters
   assert_metric etcd_unknown_members
   assert_metric watch_success 0
+}
+
+@test "in a split brain, each server exports the cluster of its own member" {
+  restore_on_first_host
+  set_cluster_ids 2f c1 c1
+  assert_labels etcd_cluster_info 'etcd_cluster_id="2f",voters="host-1"'
+  set_host host-3
+  assert_labels etcd_cluster_info 'etcd_cluster_id="c1",voters="host-1,host-2,host-3"'
+}
+
+@test "a server whose own member has no leader exports no cluster" {
+  for state in leaderless starting off; do
+    set_states "${state}" leader leader
+    assert_labels etcd_cluster_info
+    assert_metric watch_success 1
+  done
+}
+
+@test "another member's cluster ID never stands in for that of the local member" {
+  echo 'Internal Server Error' >"${root}/host-1.members"
+  assert_status_line 3 'could not read the cluster ID of the local etcd member'
+  assert_labels etcd_cluster_info
+}
+
+@test "the bundle's digest is that of SHA256SUMS, but only if the installed scripts match it" {
+  assert_labels bundle_info "digest=\"$(sha256sum <"${root}/SHA256SUMS" | head -c 12)\""
+  echo edited >"${root}/before/backup.sh"
+  assert_labels bundle_info 'digest="unknown"'
+  install_bundle "${BATS_FILE_TMPDIR}/default"
+  rm "${root}/SHA256SUMS"
+  assert_labels bundle_info 'digest="unknown"'
+  assert_status_line 0 'voters healthy'
 }
 
 @test "etcd near its quota, with an alarm, and with neither readable" {

@@ -18,6 +18,11 @@ case "$(<"host-${member%%:*}") ${url}" in
   leader\ *serializable*) cat alarm 2>/dev/null || printf '{"health":"true","reason":""}' ;;
   leader\ */health*) printf '{"health":"true","reason":""}' ;;
   leaderless\ */health*) printf '{"health":"false","reason":"RAFT NO LEADER"}\n' ;;
+  */members)
+    host="host-${member%%:*}"
+    [[ "$*" != *--include* ]] || printf 'HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: %s\r\n\r\n' "$(<"${host}.cluster")"
+    cat "${host}.members" 2>/dev/null || cat members
+    ;;
   *) cat "${url##*/}" ;;
 esac
 [[ "$*" != *time_appconnect* ]] || printf ' %s' "${handshake}"
@@ -27,6 +32,7 @@ CURL
   chmod +x "${root}"/bin/*
   set_members voter voter voter
   set_states leader leader leader
+  set_cluster_ids c1 c1 c1
   set_database_size 20480
   set_host host-1
   issue_certificate 400
@@ -44,6 +50,8 @@ install_bundle() {
     sed -E "s# PATH='# PATH='${root}/bin:#; s#/etc/#${root}/etc/#g
       s#/data/pgedge/control-plane#${data}#" "${bundle}/${script}" >"${root}/${script}"
   done
+  touch "${root}"/before/{backup,rehearse}.sh
+  (cd "${root}" && sha256sum triage.sh before/*.sh >SHA256SUMS)
 }
 
 # Takes "voter" or "learner" for each member.
@@ -58,6 +66,14 @@ set_states() {
   local number
   for ((number = 1; number <= $#; number++)); do echo "${!number}" >"${root}/host-${number}"; done
 }
+
+set_cluster_ids() {
+  local number
+  for ((number = 1; number <= $#; number++)); do echo "${!number}" >"${root}/host-${number}.cluster"; done
+}
+
+# Makes host-1 a cluster of its own, while the others still list all three members.
+restore_on_first_host() { jq -c '.[:1]' "${root}/members" >"${root}/host-1.members"; }
 
 set_database_size() {
   printf '%s\n' "etcd_mvcc_db_total_size_in_bytes $1" 'etcd_server_quota_backend_bytes 8.589934592e+09' >"${root}/metrics"

@@ -4,6 +4,7 @@ install_watch_timer() {
   local name="$1" directory="$2"
   # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
   run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
+  install_bundle_checksums "${directory}"
   write_watch_runner "${directory}/run-watch.sh"
   write_systemd_unit "${name}-watch.service" <<END
 [Unit]
@@ -29,6 +30,21 @@ END
   run systemctl daemon-reload
   # Change: systemctl enable --now ${name}-watch.timer (every minute, it writes plan.prom for node_exporter)
   run systemctl enable --now "${name}-watch.timer"
+}
+
+# Copies SHA256SUMS next to the installed scripts, which report its digest as that of their bundle. If this bundle has
+# lost that file, the previous bundle's is removed, so that the scripts cannot report the wrong bundle.
+install_bundle_checksums() {
+  local directory="$1"
+  local checksums="${SELF%/*}/../SHA256SUMS"
+  if [[ -f "${checksums}" ]]; then
+    # Change: write {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/SHA256SUMS
+    run write_file "${directory}/SHA256SUMS" <"${checksums}"
+  else
+    # Rarely: the bundle has no SHA256SUMS
+    # Change: rm {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/SHA256SUMS
+    run rm -f -- "${directory}/SHA256SUMS"
+  fi
 }
 
 # Writes the script that the timer runs. The script looks for node_exporter on every run, so node_exporter may also be
