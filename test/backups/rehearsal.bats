@@ -4,12 +4,17 @@ load case
 
 fails() {
   echo 'result passed' >"${DATA}/plan-recovery/rehearsal"
+  echo 'Result:   PASSED' >"${DATA}/plan-recovery/rehearsal-report.txt"
   rehearse "$@"
   assert_equal "$(get_record rehearsal result)" failed
+  assert_equal "$(get_record rehearsal-report.txt Result: | xargs)" FAILED
   assert [ ! -e "${DATA}/plan-recovery/rehearsing/copy" ]
 }
 
-@test "it takes a backup if there is none, reports the loss, and leaves only its record" {
+# Sets output to one section of the report.
+read_report() { run sed -n "/^$1\$/,/^\$/p" "${DATA}/plan-recovery/rehearsal-report.txt"; }
+
+@test "it takes a backup if there is none, reports the loss, and leaves only its records" {
   expect 3 'there is no archive yet' before/rehearse.sh
   assert [ ! -e "${DATA}/plan-recovery" ]
   rehearse 0 ' 0 writes'
@@ -20,8 +25,46 @@ fails() {
   assert_output --partial 'a new machine needs: control-plane:v0.10.0, docker 28.2.2, etcd 3.6.'
   assert_output --partial 'WARNING: a new machine also needs the image control-plane:v0.10.0'
   assert_equal "$(cd "${DATA}/plan-recovery" && echo *) $(kept)" \
-    'backup exposure images log obstacles rehearsal snapshots 1'
+    'backup exposure images log obstacles rehearsal rehearsal-report.txt snapshots 1'
   assert_equal "$(get_record rehearsal result) $(get_record rehearsal revision)" 'passed 4'
+}
+
+@test "the report says what became of the encrypted off-host copy and its key, and has no secrets" {
+  BUNDLE=stacked
+  back_up
+  rehearse
+  read_report Checked
+  assert_output --partial "remote/acme/ (encrypted with age) was read back"
+  refute_output --partial 'private key'
+  read_report 'Not checked'
+  assert_output --partial 'no key was given'
+
+  expect 0 'could be recovered today' before/rehearse.sh --apply --identity "${WORK}/key"
+  read_report Checked
+  assert_output --partial 'private key decrypts'
+  refute grep -E 'no key was given|secret-1|AGE-SECRET-KEY|PGEDGE-|BEGIN ' "${DATA}/plan-recovery/rehearsal-report.txt"
+
+  wrap rsync 'echo "rrsync error: reading from write-only server is not allowed" >&2; exit 12'
+  rehearse 0 'is not verified'
+  read_report 'Not checked'
+  assert_output --partial 'the target does not let this host read it'
+  read_report Checked
+  refute_output --partial 'off-host'
+
+  rm "${WORK}/tools/rsync" "${WORK}"/remote/acme/*
+  fails 78 'has no copy that can be read back'
+  assert_regex "$(get_record rehearsal-report.txt Reason:)" 'has no copy that can be read back'
+  read_report Checked
+  refute_output --regexp 'off-host|was restored'
+}
+
+@test "a rehearsal that is killed leaves no passing report" {
+  rehearse
+  wrap etcdutl '[[ "$2" != restore ]] || { kill -KILL "$(<'"${WORK@Q}"'/site/pid)"; exit 1; }; real "$@"'
+  run bash -c 'echo "$$" >"$1" && exec bash "$2" --apply &>/dev/null </dev/null 3>&-' _ "${WORK}/site/pid" \
+    "${WORK}/local/before/rehearse.sh"
+  assert_failure 137
+  assert_equal "$(get_record rehearsal-report.txt Result: | xargs)" UNFINISHED
 }
 
 @test "it uses the archive's certificates, not the host's" {
@@ -83,7 +126,7 @@ fails() {
   wrap tar 'echo "tar (busybox) 1.35.0"'
   fails 69 'GNU tar is required, found: tar (busybox)'
   wrap find 'echo "find: unrecognized option" >&2; exit 1'
-  rehearse 69 'install coreutils'
+  fails 69 'install coreutils'
   wrap jq 'echo jq-1.5-1-a5b5cbe'
   rehearse 69 'jq 1.6 or later is required, found: 1.5'
 }

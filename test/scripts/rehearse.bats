@@ -14,6 +14,62 @@ rehearse="${three}/before/rehearse.sh@host-1"
   assert_not_ran '^M host-1 docker'
 }
 
+# Prints a field of host-1's report.
+get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report.txt)"; }
+
+@test "recipe: a report for an auditor" {
+  local section field
+  WORLD_INTACT=yes build_world "${three}"
+  section=$(sed -n '/^## A report for an auditor/,/^## Could/p' "${BATS_TEST_DIRNAME}/../../templates/manual/backups.md")
+  {
+    echo "set -e; HOME=/root; sudo() { \"\$@\"; }; cd '${GENERATED}/${three}'"
+    sed -n '/^```sh$/,/^```$/{/```/!p}' <<<"${section}"
+  } >"${WORLD}/disk/host-1/root/recipe.sh"
+  run on_machine host-1 /root/recipe.sh
+  assert_ended 0
+
+  run cat "${WORLD}/disk/host-1/root/rehearsal-report.txt"
+  for field in $(grep '^| `' <<<"${section}" | cut -d '|' -f 2 | tr -d '`,' | sed 's/Not checked/Not/'); do
+    assert_line --regexp "^${field}\\b"
+  done
+  assert_line 'Result:   PASSED'
+  assert_line "Ended:    $(date -u -d "@$(sed -n 's/^time //p' "$(here plan-recovery/rehearsal)")" '+%F %T') UTC"
+  assert_line 'Cluster:  acme'
+  assert_line 'Host:     host-1'
+  assert_line "Bundle:   $(sha256sum <"${GENERATED}/${three}/SHA256SUMS" | head -c 64)"
+  assert_line "Backup:   $(sed -n 's/^file //p' "$(here plan-recovery/backup)")"
+  assert_line 'Revision: 4321'
+  assert_line '- An off-host copy: this bundle sends none.'
+}
+
+@test "a dry run keeps the report, and a failure replaces it" {
+  WORLD_INTACT=yes build_world "${three}"
+  applied "${rehearse}"
+  run_script "${rehearse}"
+  assert_ended 3
+  assert_equal "$(get_report_field Result)" PASSED
+  set_state free 100000
+  run_script "${rehearse}" --apply
+  assert_equal "$(get_report_field Result)" FAILED
+  assert_regex "$(get_report_field Reason)" 'MiB are needed'
+}
+
+@test "the timers' copy of watch.sh exports the digest of the bundle that was installed" {
+  WORLD_INTACT=yes build_world "${three}"
+  mkdir -p "${WORLD}/run/host-1/systemd/system" "${WORLD}/disk/host-1/etc/systemd/system"
+  applied "${three}/before/install-timer.sh@host-1"
+  run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/watch.sh --metrics
+  assert_line --partial "digest=\"$(sha256sum <"${GENERATED}/${three}/SHA256SUMS" | head -c 12)\"} 1"
+  assert_line --regexp '^plan_etcd_cluster_info.*voters="host-1,host-2,host-3"'
+
+  cp -r -- "${GENERATED}/${three}" "${WORLD}/disk/host-1/root/bundle"
+  rm -- "${WORLD}/disk/host-1/root/bundle/SHA256SUMS"
+  run on_machine host-1 /root/bundle/before/install-timer.sh --apply
+  assert_ended 0
+  run on_machine host-1 /usr/local/lib/plan-acme-host-1/before/watch.sh --metrics
+  assert_line --partial 'digest="unknown"} 1'
+}
+
 @test "a backup from before the last recovery fails the rehearsal" {
   WORLD_INTACT=yes build_world "${three}"
   applied "${save}"

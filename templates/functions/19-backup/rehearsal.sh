@@ -1,25 +1,33 @@
 # The rehearsal is a restore test: it restores the newest archive in a separate directory, and compares the result with
 # the running cluster.
 
-# Exits unless no other backup or rehearsal is running here, and that the disk for backups responds.
-# From here on, any failure is recorded, because watch.sh would otherwise keep reporting the last success.
+# Requires that no other backup or rehearsal is running here.
+# From here on, any failure is recorded, because watch.sh and the report would otherwise keep showing the last success.
 begin_rehearsal() {
   lock_backups
   RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
   if ! is_dry_run; then EXIT_HOOKS+=(end_rehearsal); fi
+  initialize_rehearsal_report
+}
+
+# Requires that the disk for backups responds.
+# Sets BACKUP_FILE to the newest archive, or to nothing if there is none yet.
+select_backup_to_rehearse() {
   require_backup_disk
   BACKUP_FILE=$(list_archives | sed -n 1p)
 }
 
-# An exit hook that records the result of the restore test, and removes the restored data. After a failure, the log of
+# An exit hook that records the result of the rehearsal, and removes the restored data. After a failure, the log of
 # the temporary etcd is kept.
 end_rehearsal() {
+  local status="$1"
   local now
   if [[ ! -d plan-recovery ]]; then return; fi
   remove_rehearsal_data
   now=$(date +%s)
   printf '%s\n' "time ${now}" "result ${REHEARSAL_RESULT}" "snapshot ${BACKUP_FILE}" "revision ${BACKUP_REVISION}" \
     "seconds ${RESTORE_SECONDS}" | run write_file plan-recovery/rehearsal
+  end_rehearsal_report "${status}" "${now}"
 }
 
 fail_rehearsal() {
@@ -69,6 +77,7 @@ verify_backup_is_recoverable() {
   SOURCE='backup' CREDENTIALS_DIR=''
   rehearse_as_new_machine
   load_backup
+  REHEARSAL_BACKUP_TIME=$(jq -r '.created // empty' "${SCRATCH}/backup/manifest.json")
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do
     if ! is_one_of "${voter}" "${SERVERS[@]}"; then fail_rehearsal "lists the unknown server ${voter}"; fi
@@ -79,6 +88,42 @@ verify_backup_is_recoverable() {
   require_recoverable_host "${CREDENTIALS_DIR}"
   require_installed_version_of_backup
   require_room_to_restore
+  add_completed_check 'This host passes the preflight checks of a recovery from its own etcd data.'
+  add_completed_check 'The backup matches its checksums, and has the credentials and configuration that a new machine needs.'
+}
+
+# Runs verify_off_host_copy, and adds its outcome to the report. That function only warns if the target does not let this
+# host read, and has then fetched no file.
+rehearse_off_host_copy() {
+  local program="$1" target="$2" proxy="$3" suffix="$4"
+  local form='not encrypted'
+  if [[ -n "${suffix}" ]]; then form='encrypted with age'; fi
+  verify_off_host_copy "${program}" "${target}" "${proxy}" "${suffix}"
+  if [[ -e "${RUN_DIR}/copy/${BACKUP_FILE##*/}${suffix}" ]]; then
+    add_completed_check "The off-host copy in ${target} (${form}) was read back, and equals the file that was sent."
+  else
+    add_omitted_check "The off-host copy in ${target} (${form}): the target does not let this host read it."
+  fi
+}
+
+rehearse_decryption() {
+  verify_backup_decryption_key
+  add_completed_check "The operator's private key decrypts the encrypted backup."
+}
+
+# Runs check_nodes_can_be_rebuilt, and adds its outcome to the report. A database that could not be rebuilt does not fail
+# the rehearsal, so the report has to name it.
+rehearse_node_rebuilds() {
+  check_nodes_can_be_rebuilt
+  if [[ -n "${UNREBUILDABLE}" ]]; then
+    add_completed_check "WARNING: a lost node of these databases could NOT be rebuilt: ${UNREBUILDABLE}."
+  fi
+  if [[ -n "${DOUBTFUL}" ]]; then
+    add_omitted_check "Whether a lost node of these databases could be rebuilt is not certain: ${DOUBTFUL}."
+  fi
+  if [[ -z "${UNREBUILDABLE}${DOUBTFUL}" ]]; then
+    add_completed_check 'No database has a known blocker to rebuilding a lost node. No node was actually rebuilt.'
+  fi
 }
 
 # Restores the backup into a temporary directory, and starts etcd on it, on loopback. The arguments are further options
@@ -102,6 +147,7 @@ restore_backup_to_temporary_etcd() {
       "read ${DATA_DIR}/${RUN_DIR}/etcd.log, correct the cause, then run this script again"
   fi
   RESTORE_SECONDS=$(($(get_uptime) - started))
+  add_completed_check "The backup was restored into a temporary directory, and etcd started on it, in ${RESTORE_SECONDS} s."
 }
 
 compare_restore_with_live_cluster() {
@@ -116,11 +162,12 @@ compare_restore_with_live_cluster() {
   for key in ${LIVE_KEYS}; do
     if ! is_listed "${root}${key}" "${keys}"; then fail_rehearsal "does not contain ${key}"; fi
   done
+  add_completed_check 'The restored etcd has every host and database that the API lists.'
 }
 
-# Checks that the backup is recent, and reports the result of the restore test. A recovery raises etcd's revision by
-# `revision_bump`. A backup that is at least that far behind the cluster is therefore taken to predate the last
-# recovery.
+# Checks that the backup is recent, and prints the result of the rehearsal. A recovery raises etcd's revision by
+# `revision_bump`, so a backup that is at least that far behind the cluster was probably taken before the last recovery.
+# `token_window` is the number of seconds that phase 3 waits for old etcd auth tokens to expire.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))
@@ -135,6 +182,7 @@ finish_rehearsal() {
   if ((now - created >= 48 * 3600 || (revision_bump > 0 && writes >= revision_bump))); then
     fail_rehearsal "is out of date: ${loss}"
   fi
+  add_completed_check "The backup is under 48 hours old: ${loss}."
   REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
   if [[ -n "${UNREBUILDABLE}" ]]; then
     warn "a lost node of ${UNREBUILDABLE} could NOT be rebuilt: see the warnings above"
