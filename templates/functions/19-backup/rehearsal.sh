@@ -1,7 +1,7 @@
 # The rehearsal is a restore test: it restores the newest archive in a separate directory, and compares the result with
 # the running cluster.
 
-# Requires that no other backup or rehearsal is running here.
+# Exits unless no other backup or rehearsal is running here.
 # From here on, any failure is recorded, because watch.sh and the report would otherwise keep showing the last success.
 begin_rehearsal() {
   lock_backups
@@ -10,7 +10,7 @@ begin_rehearsal() {
   initialize_rehearsal_report
 }
 
-# Requires that the disk for backups responds.
+# Exits unless the disk for backups responds.
 # Sets BACKUP_FILE to the newest archive, or to nothing if there is none yet.
 select_backup_to_rehearse() {
   require_backup_disk
@@ -118,10 +118,10 @@ rehearse_node_rebuilds() {
   if [[ -n "${UNREBUILDABLE}" ]]; then
     add_completed_check "WARNING: a lost node of these databases could NOT be rebuilt: ${UNREBUILDABLE}."
   fi
-  if [[ -n "${DOUBTFUL}" ]]; then
-    add_omitted_check "Whether a lost node of these databases could be rebuilt is not certain: ${DOUBTFUL}."
+  if [[ -n "${MAYBE_UNREBUILDABLE}" ]]; then
+    add_omitted_check "Whether a lost node of these databases could be rebuilt is not certain: ${MAYBE_UNREBUILDABLE}."
   fi
-  if [[ -z "${UNREBUILDABLE}${DOUBTFUL}" ]]; then
+  if [[ -z "${UNREBUILDABLE}${MAYBE_UNREBUILDABLE}" ]]; then
     add_completed_check 'No database has a known blocker to rebuilding a lost node. No node was actually rebuilt.'
   fi
 }
