@@ -31,25 +31,27 @@ def may_run_on_other_ports:
   and (.service_state == "running" or .is_misconfigured or .data.inUse != false
     or (.service_state == null and .data.state == "absent"));
 
-def servers_of($cluster_id): [.hosts[] | select(.etcd == "leader" and .clusterId == $cluster_id).id];
-
-# Lists each server that has a leader, with the servers that have a leader in another cluster as its `other_cluster`.
-# Only servers with a known cluster ID count, because a former server that is now a client host also has a working API.
+# Lists each server that has a leader, with the servers that have a leader outside its cluster as `outsiders`. Only
+# servers with a known cluster ID count, because a former server that is now a client host also has a working API. A
+# member that is just joining has no name yet, so a list with such a member proves nothing.
 def serving_members:
-  [.hosts[] | select(.etcd == "leader" and .clusterId) | {id, state: "serving", clusterId, voters}] as $serving
-  | $serving | map(. as $own | .other_cluster = ($serving | find_other_cluster($own).serving));
+  [.hosts[] | select(.etcd == "leader" and .clusterId)
+    | {id, state: "serving", clusterId, voters, members: [.members[].name]}
+    | if .members == [] or any(.members[]; IN(null, "")) then .members = null else . end] as $serving
+  | $serving | map(. as $own | .outsiders = ($serving | find_other_cluster($own).serving));
 
 # In a split brain, lists the servers of the old cluster. The old cluster still lists the recovery host as a
 # voting member, whereas the restored cluster does not list the servers that have not rejoined.
 def old_cluster_hosts:
-  serving_members as $serving | [$serving[] | select(.other_cluster - (.voters // []) != .other_cluster).id]
+  serving_members as $serving
+  | [$serving[] | . as $own | select(any($serving[]; IN($own.id; .outsiders[]) and (.id | IN($own.voters[]?)))).id]
   | if length == ($serving | length) then [] else . end;
 
 def verdict_with_leader:
-  (serving_members | map(.clusterId) | unique) as $clusters
+  (serving_members | group_by(.outsiders) | map(map(.id) | join(", ")) | sort) as $clusters
   | (voter_lists[0] | length) as $voters
-  | if any(serving_members[]; .other_cluster != []) then
-      ["split", "Split brain: \([$clusters[] as $id | servers_of($id) | join(", ")] | join(" and ")) run separate etcd clusters, each with a leader. "
+  | if any(serving_members[]; .outsiders != []) then
+      ["split", "Split brain: \($clusters | join(" and ")) run separate etcd clusters, each with a leader. "
         + (old_cluster_hosts | if . == [] then "Stop the old one now."
           else "The old cluster is on \(join(", ")): run bash recover.sh there now, or power them off." end)]
     elif servers_in("leader") == servers then ["kept", "Quorum is intact. There is nothing to recover."]

@@ -77,7 +77,7 @@ END
 
 @test "triage.sh translates its facts into the rule's states" {
   local rule program
-  rule=$(<"${BATS_TEST_DIRNAME}/../../templates/functions/06-quorum/quorum-rule.jq")
+  rule=$(cat "${BATS_TEST_DIRNAME}"/../../templates/functions/06-quorum/{quorum,split-brain}-rule.jq)
   program=$(<"${BATS_TEST_DIRNAME}/../../templates/triage/verdict.jq")
   # Each row has the verdict, the local data, and what each member shows; =DIGITS are the voters that it reports.
   run jq -Rr --arg host host-1 --argjson is_root true --argjson has_certificates true "${rule}${program}"'
@@ -100,4 +100,34 @@ unclear  running  no-leader=124  silent         silent
 END
   assert_success
   assert_output ''
+}
+
+@test "triage.sh finds a split brain by the cluster IDs, and also by the members" {
+  local rule program
+  rule=$(cat "${BATS_TEST_DIRNAME}"/../../templates/functions/06-quorum/{quorum,split-brain}-rule.jq)
+  program=$(<"${BATS_TEST_DIRNAME}/../../templates/triage/verdict.jq")
+  # Every server has a leader. Each word is its cluster ID, and the members that it lists; u is one that is just joining.
+  run jq -Rr --arg host host-1 --argjson is_root true --argjson has_certificates true "${rule}${program}"'
+    [split(" ") | to_entries[] | (.value | split("=")) as [$clusterId, $digits]
+      | ($digits | split("") | map(if . == "u" then "" else "host-\(.)" end)) as $names
+      | {id: "host-\(.key + 1)", mode: "server", etcd: "leader", $clusterId, voters: $names, members: [{name: $names[]}]}]
+    | {hosts: ., own: .[0], data: {state: "running"}} | verdict.words' <<'END'
+a=1 b=123 b=123
+a=1 a=123 a=123
+a=1 b=2
+a=1u a=12
+END
+  local old='Split brain: host-1 and host-2, host-3 run separate etcd clusters, each with a leader. The old cluster is on host-2, host-3'
+  assert_line --index 0 --partial "${old}"
+  assert_line --index 1 --partial "${old}"
+  assert_line --index 2 --partial 'Stop the old one now'
+  assert_line --index 3 --partial 'Quorum is intact'
+}
+
+@test "a member that answers only on its peer port may have a leader only if a majority is up" {
+  local directory="${BATS_TEST_DIRNAME}/../../templates/functions/06-quorum" slow='running 7 a,b,c silent' program
+  program=$(cat "${directory}"/{quorum-rule,split-brain-rule,find-old-cluster}.jq | grep -v '^include ')
+  assert_equal "$(printf '%s\n' "b ${slow}" | jq -Rnr --arg voters a "${program}")" ''
+  assert_equal "$(printf '%s\n' "b ${slow}" 'c running 7 a,b,c no' | jq -Rnr --arg voters a "${program}")" 'b unknown'
+  assert_equal "$(printf '%s\n' 'b unknown' 'c serving' | jq -Rnr --arg voters a "${program}")" $'c serving\nb unknown'
 }

@@ -4,4 +4,4 @@ include "quorum-rule";
 include "split-brain-rule";
 [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
   | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
-| find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"
+| find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"

@@ -11,7 +11,7 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
 | def judge_name: select($survivors > 1 and ($accepts_any_name | not))
     | select($spec.database_name | is_valid_in_slot_name | not)
     | blocking("with the name \($spec.database_name), the Control Plane can add nodes only if a single node is left: "
-      + "upgrade it to 0.11, use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
+      + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
 
   def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
     | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
