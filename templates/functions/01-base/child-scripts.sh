@@ -1,8 +1,8 @@
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
-# parallel jobs may each start a child.
+# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
+# apart.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -28,17 +28,17 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
-# that a backup is extracted, and the operator is asked for its key, only once.
+# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
+# is extracted only once, and the operator enters its key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
+# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
 run_rare_step() {
   local name="$1" step="$2"
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
-# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -47,7 +47,7 @@ stop_child_scripts() {
   done
 }
 
-# Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
+# Registers a function to run when the script exits. It uses a file, because a subshell cannot change EXIT_HOOKS.
 add_exit_hook() {
   local hook="$1"
   : >"${SHARED_SCRATCH}/exit-hook.${hook}"

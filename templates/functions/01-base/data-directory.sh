@@ -27,11 +27,11 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace it with a real directory or file holding the same data'
+      'replace each with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
     fi
   done
 }
@@ -51,7 +51,7 @@ get_mounts_blocking_rename() {
   done </proc/self/mountinfo
 }
 
-# Exits unless the data directory has room for `copies` copies of `path`, plus 128 MiB for etcd's write-ahead log.
+# Exits unless the data directory has room for the given number of copies of a path, plus 128 MiB for etcd's WAL.
 require_free_space() {
   local path="$1" copies="$2"
   local size needed directory available
@@ -86,8 +86,8 @@ rewrite_file() {
   run with_timeout 600 sync --file-system -- "${path}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"

@@ -1,11 +1,11 @@
-# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
-# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
-# that the operator has not confirmed.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
+# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
 
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
-# confirmed, so `effect` must include every value that `description` mentions.
+# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
+# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# - subject: what is affected (a host, a database or DATABASE:NODE)
+# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
@@ -27,7 +27,7 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
+# Calls announce_planned_effect for each line of the argument. Each line has the form SUBJECT EFFECT DESCRIPTION.
 announce_planned_effects() {
   local effects="$1"
   local subject effect description
@@ -36,9 +36,8 @@ announce_planned_effects() {
   done <<<"${effects}"
 }
 
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
+# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
+# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }

@@ -1,5 +1,4 @@
-# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
-# program that could not perform the check.
+# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
 
 is_certificate() {
   local file="$1"
@@ -7,7 +6,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Runs openssl and prints its output. An invalid or missing certificate or key is not a failure: its error is printed.
+# Runs openssl and prints its output. For a bad or missing certificate or key, prints openssl's error and succeeds.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
@@ -18,13 +17,13 @@ has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-# Discards sha256sum's list of file names, because the caller could mistake a word in a name for an error message.
+# Runs sha256sum --check in a directory. Hides the file names, because a word in a name could look like an error.
 verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
 
-# For a directory that is not a mount point, mountpoint exits with 32 since util-linux 2.37, and with 1 before that.
+# Accepts two exit statuses as "not a mount point": 32 since util-linux 2.37, and 1 in older versions.
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"

@@ -1,7 +1,7 @@
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -21,6 +21,7 @@ get_free_space() { measure_file_system %a "$1"; }
 # Prints the size of the file system of a path, in KiB.
 get_disk_size() { measure_file_system %b "$1"; }
 
+# Prints a block count of a path's file system, converted to KiB. The count is chosen by a `stat -f` format.
 measure_file_system() {
   local field="$1" path="$2"
   local answer

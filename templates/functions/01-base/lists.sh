@@ -8,7 +8,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -16,7 +16,7 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Prints its arguments separated by commas. Of more than four, it prints the first four and "and N more".
+# Prints its arguments separated by commas. A longer list is cut after four items, and ends with "and N more".
 print_shortened_list() {
   local shown
   printf -v shown ', %s' "${@:1:4}"

@@ -14,8 +14,8 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -23,7 +23,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -45,14 +45,14 @@ is_answer_no() {
   is_one_of "${typed,,}" n no
 }
 
-# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
-# nothing if the operator types no.
+# Prompts for a secret without echoing it, and prints the secret. The secret is the first pasted line that contains the
+# second argument, such as SWMTKN-. Prints nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
+    # A paste may have extra lines, such as a key file's comments or the text before a join command. Skip them quietly.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done

@@ -1,12 +1,11 @@
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -14,7 +13,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -70,8 +69,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
-# its new address is already known, the API's address for it is ignored, because that may still be the old one.
+# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
+# its new address is already known, because the API may still list the old address.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -83,9 +82,9 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Detects client hosts (those without an etcd member) whose IP address has changed. A different address in the API's
-# list of hosts is not enough, because a host may always have reported an address other than the inventory's. The host's
-# API must also be unreachable at the known address, and listening at the reported one.
+# Detects client hosts whose IP address has changed, from the API's list of hosts. A different address in that list is
+# not enough, because a host may never have reported the inventory's address. So the host's API must also be unreachable
+# at the known address, and listening at the reported one.
 detect_new_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -97,8 +96,8 @@ detect_new_client_addresses() {
   done
 }
 
-# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
-# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
+# never counts as moved, because its name still finds it after its IP address has changed.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -108,6 +107,7 @@ are_new_addresses() {
   [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
 record_new_addresses() {
   local moves
   if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
@@ -117,13 +117,14 @@ record_new_addresses() {
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -134,8 +135,8 @@ list_address_changes() {
   done | sort
 }
 
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''

@@ -9,8 +9,8 @@ get_decimal_member_id() {
   [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
 }
 
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. If `member` is empty
-# (unknown), any CORRUPT alarm counts.
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
+# ID is unknown (empty), any CORRUPT alarm counts.
 may_member_be_corrupt() {
   local member="$1" alarms="$2"
   local alarm

@@ -10,8 +10,8 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
@@ -43,14 +43,15 @@ probe_api() {
   esac
 }
 
+# Prints a host's name if its API is up.
 print_host_if_serving() {
   local host="$1"
   if ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
   probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^serving\$/${host}/p"
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -62,6 +63,7 @@ read_host_records() {
   detect_new_server_addresses "${HOST_STATES}"
 }
 
+# Like read_host_records, but exits with an error if the API does not answer.
 load_host_records() {
   if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
@@ -76,6 +78,7 @@ get_registered_swarm_node_id() {
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
 }
 
+# Succeeds if the Control Plane has a record of the host.
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
@@ -96,9 +99,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
-# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
-# answer on its own API.
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API lists a dead host as
+# healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or answer on its own
+# API.
 probe_health_of_hosts() {
   local since="$1"
   local statuses
@@ -106,6 +109,7 @@ probe_health_of_hosts() {
   query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
+# Prints `healthy`, or the problem of one host (see probe_health_of_hosts).
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
   local entry state updated_at reported api_state
@@ -121,11 +125,11 @@ probe_host_health() {
   fi
 }
 
-# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
-# Exits unless this host's clock is within 15 s of the recovery host's.
-# The Control Plane lists a host whose clock is 30 s off as unreachable.
+# Exits unless this host's clock is within 15 s of the recovery host's. At a difference of 30 s, the Control Plane would
+# list this host as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
   header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \

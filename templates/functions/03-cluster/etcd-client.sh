@@ -1,7 +1,8 @@
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -29,6 +30,7 @@ get_members() {
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
+# Prints the names of etcd's voting members.
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 # Prints the etcd members that have a server's name or peer URL, in the format of get_members.
@@ -47,7 +49,7 @@ probe_etcd_member_role() {
   echo "${role:-absent}"
 }
 
-# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
+# Removes the etcd learner that a server's failed join has left behind. That learner would block every later join.
 remove_stale_learner() {
   local host="$1"
   local ids id
@@ -66,10 +68,10 @@ require_sole_voting_member() {
   fi
 }
 
-# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+# Prints `healthy` if etcd can serve a linearizable read on all the given servers, and otherwise the first problem.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Prints `healthy`, or why a server's etcd is not. This checks the same as `etcdctl endpoint health`, without a login.
+# Prints `healthy`, or the problem of a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -93,6 +95,7 @@ get_client_url() {
   fi
 }
 
+# Tells the operator how many servers are voting members, and how many server failures the cluster can survive.
 report_fault_tolerance() {
   local count="$1"
   local state
@@ -106,15 +109,15 @@ report_fault_tolerance() {
   advise "${state}"
   record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
-  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
-  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  # Under recover.sh, only the final verification warns about two voting members. Before then, two are normal, because
+  # recover.sh adds the servers one at a time.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -125,13 +128,13 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
-# request, with its own login, to look it up.
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. That saves an etcd request and login on each later
+# read.
 load_etcd_key_prefix() {
   KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
 get_control_plane_etcd_value() {
   local key="$1"
   local root

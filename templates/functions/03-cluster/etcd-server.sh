@@ -25,11 +25,12 @@ start_temporary_etcd() {
     'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
   fi
   [[ "${LAST_STATE}" == 'ready' ]]
 }
 
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
 probe_temporary_etcd() {
   local error
   if [[ ! -d "/proc/${ETCD_PID}" ]]; then
@@ -73,12 +74,12 @@ require_etcd_error_about_data() {
       'check free -m, df and ulimit -a, then run this script again. This does not mean that the data is damaged'
   elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
     die 75 "the temporary etcd failed: ${failure}" \
-      'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'
+      'correct the cause, then run this script again. If the error is about damaged data, see damaged-data.md'
   fi
 }
 
-# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
-# connected, etcd takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
+# because it is built to survive crashes.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -86,6 +87,7 @@ stop_temporary_etcd() {
   ETCD_PID=''
 } 2>/dev/null
 
+# Exits if another process is using the ports that the temporary etcd needs.
 require_free_loopback_ports() {
   local taken
   taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
@@ -102,16 +104,16 @@ get_snapshot_revision() {
   jq -ne 'input.revision | numbers' <<<"${report}"
 }
 
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
+# Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
+# differ from that of every earlier restore, even on a rebuilt machine.
 restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
-  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
-  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
+  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \

@@ -31,8 +31,8 @@ report_missing_scripts() {
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT (for the scripts in the
-# hosts' folders), and INCLUDED_HOSTS (the hosts that have a script in this copy).
+# Reads from SHA256SUMS what the bundle should contain. Sets LISTED_FILES (all its files), HOST_OF_SCRIPT (the host that
+# each numbered script belongs to) and INCLUDED_HOSTS (the hosts that have a script in this copy).
 load_bundle_contents() {
   local path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
@@ -45,14 +45,14 @@ load_bundle_contents() {
   done
 }
 
-# Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
-# in the per-host archives that `plan pack` writes. In contrast, a copy is incomplete if it has only some of a host's
-# scripts, or no scripts at all.
+# Succeeds if this copy of the bundle leaves out a host on purpose, as the per-host archives of `plan pack` do. Such a
+# copy has no script for that host, but has scripts for another host. Any other missing script means an incomplete copy.
 is_host_omitted_from_bundle() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
 }
 
+# Succeeds if this copy of the bundle leaves out other hosts' scripts, as the per-host archives of `plan pack` do.
 is_per_host_archive() {
   local host
   for host in "${HOST_OF_SCRIPT[@]}"; do
@@ -61,8 +61,8 @@ is_per_host_archive() {
   return 1
 }
 
-# Prints the files in SHA256SUMS that are missing from this copy of the bundle, except those that a per-host archive
-# omits.
+# Prints the files that SHA256SUMS lists, but that are missing from this copy of the bundle. Files that a per-host
+# archive leaves out on purpose are not printed.
 list_missing_files() {
   local path
   for path in "${LISTED_FILES[@]}"; do

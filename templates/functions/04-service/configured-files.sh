@@ -1,9 +1,9 @@
-# Finds the files that the Control Plane's settings name.
+# Finds the API's TLS files, whose paths are in the Control Plane's settings.
 
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
 extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
-# Prints the paths of the API's TLS files in a Control Plane configuration file. A new machine may not have it yet.
+# Prints the paths of the API's TLS files from a Control Plane configuration file, or nothing if that file is missing.
 list_tls_files_in_config() {
   local config="$1"
   if [[ ! -e "${config}" ]]; then return 0; fi

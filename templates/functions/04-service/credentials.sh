@@ -6,8 +6,8 @@ require_host_and_etcd_credentials() {
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
-# for etcdctl.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -24,8 +24,8 @@ require_credentials() {
   fi
 }
 
-# Exits unless the etcd credentials in a directory can be read. Exports them for etcdctl. Unlike require_credentials,
-# this does not validate them, because check.sh or the previous phase has just done that.
+# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
+# require_credentials, this does not validate them, because check.sh or the previous phase has just done so.
 require_login() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
@@ -40,10 +40,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -65,7 +65,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -107,8 +107,8 @@ require_valid_certificates() {
   done
 }
 
-# Prints advice on replacing a bad certificate and its key. It does not suggest restoring a whole backup: the scripts
-# refuse that while the cluster has quorum, and otherwise it would discard this host's newer etcd data.
+# Prints advice on replacing a bad certificate and its key. Restoring a whole backup is not suggested, because that
+# would discard this host's newer etcd data. The scripts also refuse a restore while the cluster has quorum.
 get_certificate_fix() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
@@ -120,7 +120,7 @@ get_certificate_fix() {
   if [[ -n "${archive}" ]]; then
     echo "take the certificate and its key from the last backup, as root: tar -xf ${archive@Q} -C ${DATA_DIR@Q} --backup=numbered certificates/${name}.crt certificates/${name}.key"
   else
-    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. Without one, run bash recover.sh on another server, and replace ${HOST}"
+    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. If there is no backup, run bash recover.sh on another server, and replace ${HOST}"
   fi
 }
 
@@ -135,7 +135,7 @@ require_signed_certificate() {
   die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
 }
 
-# Exits unless openssl can generate a throwaway key. If it cannot load its algorithms, it rejects every certificate.
+# Exits unless openssl can generate a throwaway key. A broken openssl would make every certificate look invalid.
 require_working_openssl() {
   local error
   if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
@@ -152,7 +152,7 @@ require_address_in_certificate() {
   fi
 }
 
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+# Prints the SHA-256 of a CA certificate. This hash identifies the cluster, and is part of the join token in etcd.
 get_ca_fingerprint() {
   local certificate="$1"
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1

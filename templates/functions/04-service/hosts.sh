@@ -1,8 +1,8 @@
-# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
-# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
-# functions only choose from the inventory. The preflight checks then verify the choice.
+# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
+# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
+# inventory. The preflight checks then verify the choice.
 
-# Sets HOST to the inventory host that this machine is, and sets that host's addresses, paths and service name.
+# Identifies this machine in the inventory. Sets HOST, and that host's addresses, paths and service name.
 # shellcheck disable=SC2034  # no script reads all of these
 select_local_host() {
   local server
@@ -28,7 +28,7 @@ find_local_host() (
   echo "${HOST}"
 )
 
-# Sets up a backup script, which can run on any server, to use that server's own etcd and API. Exits on a client host.
+# Sets HOST, and points a backup script at this server's own etcd and API. Exits on a client host, which has no etcd.
 select_local_server() {
   select_local_host
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
@@ -42,7 +42,7 @@ require_known_host() {
   if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
 }
 
-# Sets RECOVERY_HOST from --recovery-host, or else to the only one that the inventory allows, or else to the argument.
+# Sets RECOVERY_HOST. In order of precedence: --recovery-host, the inventory's only recovery host, the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -54,7 +54,7 @@ select_recovery_host() {
   use_recovery_host "${host}"
 }
 
-# Sets RECOVERY_HOST, and exits if that is this host, because a server can rejoin only through another server.
+# Sets RECOVERY_HOST, and exits if this host is the recovery host. A server can rejoin only through another server.
 select_other_recovery_host() {
   select_recovery_host ''
   if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
@@ -62,7 +62,7 @@ select_other_recovery_host() {
   fi
 }
 
-# Sets RECOVERY_HOST, and exits unless that is this host.
+# Sets RECOVERY_HOST, and exits unless this host is the recovery host.
 select_this_host_as_recovery_host() {
   select_recovery_host "${HOST}"
   if [[ "${RECOVERY_HOST}" != "${HOST}" ]]; then
@@ -70,6 +70,7 @@ select_this_host_as_recovery_host() {
   fi
 }
 
+# Exits if this bundle cannot use the given host as the recovery host.
 require_possible_recovery_host() {
   local host="$1"
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
@@ -79,7 +80,7 @@ require_possible_recovery_host() {
   fi
 }
 
-# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -99,7 +100,7 @@ set_rejoin_advice() {
   if [[ "${host}" == "${RECOVERY_HOST}" ]]; then REJOIN_ADVICE="restore the credentials of ${host} from a backup archive"; fi
 }
 
-# Sets TARGET to the host that --target names, which must be one of the arguments and not this host.
+# Sets TARGET from --target. The target must be one of the given hosts, and must not be this host.
 select_target_host() {
   local host
   local -a choices=()
@@ -108,7 +109,7 @@ select_target_host() {
   done
   TARGET="${OPTIONS[--target]:-}"
   if ! is_one_of "${TARGET}" "${choices[@]}"; then
-    die 64 "this script needs the host that it is to act on${TARGET:+, and cannot act on ${TARGET}}" \
+    die 64 "this script needs a target host${TARGET:+, and cannot act on ${TARGET}}" \
       "add --target with one of: ${choices[*]}"
   fi
 }

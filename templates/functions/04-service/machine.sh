@@ -7,19 +7,20 @@ require_expected_host_and_tools() {
   require_machine_id
 }
 
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
 require_host_address() {
   local translation
   if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
     translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
   fi
   require_hairpin_nat
 }
 
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
+# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -27,20 +28,22 @@ require_machine_id() {
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
+# Saves this machine's ID, so that later scripts accept a replacement machine (see require_machine_id).
 record_machine_id() {
   if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
 }
 
+# Exits unless --address names an address of this machine, and comes with --host.
 require_own_address() {
   local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
   if ! is_own_address "${address}"; then
     translation=$(print_nat_advice "${address}")
-    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
+    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
   fi
 }
 
@@ -74,10 +77,10 @@ get_hosts_by_machine_id() {
   echo "${found[*]}"
 }
 
-# Prints the hosts whose address belongs to this machine. Names are resolved in parallel, because DNS may be down too.
+# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
 get_hosts_by_address() {
   local own
-  # Debian resolves a machine's own name to 127.0.1.1.
+  # 127.0.1.1 counts as an own address, because Debian resolves a machine's own name to it.
   own=$(
     list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
@@ -85,6 +88,7 @@ get_hosts_by_address() {
   query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
 }
 
+# Prints a host's name if the host has one of the given IP addresses.
 print_host_if_at_addresses() {
   local addresses="$1" host="$2"
   local ip_addresses
@@ -92,15 +96,15 @@ print_host_if_at_addresses() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Prints `advice`, a suggestion to remove a host, unless the host's original machine is known to be still running.
+# Prints the given suggestion to remove a host. Prints nothing if the host's original machine is known to be running.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
-# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the original Swarm node, a listening etcd, or an initialized API.
+# Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
+# replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
+# Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state

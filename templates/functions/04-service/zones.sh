@@ -1,8 +1,8 @@
-# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
-# bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
+# at run time, so that renaming a zone does not change any reviewed script.
 
-# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Several hosts in one zone form a group with
-# the zone's name. Any other host is a group by itself, with its own name, which never equals a zone's. Without
+# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Hosts that share a zone form a group named
+# after the zone. Every other host forms its own group, named after the host. (No host has a zone's name.) Without
 # plan.json, no host has a zone.
 group_hosts_by_zone() {
   local hosts="$1"

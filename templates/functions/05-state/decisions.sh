@@ -2,15 +2,16 @@
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
-# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
-# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - An option or an answer changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
-# that there are no decisions.
+# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
+# that key.
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -50,9 +51,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
-# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
-# it without a replacement).
+# Records the hosts in --also and --retire as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is
+# lost, so it does not overwrite an earlier decision to retire that host.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -60,8 +60,8 @@ add_lost_hosts_from_options() {
   unset 'LOST_HOST_ACTION_OF[${HOST}]'
 }
 
-# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
-# come back after all, or once a replacement with the same name has joined.
+# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
+# back after all, or once its replacement has joined.
 forget_lost_host_decision() {
   local host="$1"
   local record=''

@@ -19,8 +19,8 @@ is_cluster_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
-# commas. The argument is the value of the etcd key plan-recovery/incident.
+# Prints the databases that need a decision by the operator, according to the last verification. The names are separated
+# by commas. The argument is the value of the etcd key plan-recovery/incident.
 get_databases_awaiting_decision() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then

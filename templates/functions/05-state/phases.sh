@@ -1,5 +1,5 @@
-# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
-# use those to verify that nothing has changed since.
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
@@ -10,7 +10,7 @@ continue_current_recovery() {
   if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
     die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
-    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
     die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
   fi
@@ -19,6 +19,7 @@ continue_current_recovery() {
   require_matching_recovery_number
 }
 
+# Saves what phases 2 to 4 check later: the restore plan's checksum, the uptime, and the original data's digest.
 record_applied_plan() {
   local original digest uptime
   original=$(get_original_data_dir)
@@ -29,7 +30,7 @@ record_applied_plan() {
   if [[ -e plan-recovery/seal ]]; then run rm -- plan-recovery/seal; fi
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
 # shellcheck disable=SC2034  # no script reads all of these
 load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''

@@ -1,4 +1,5 @@
-# Reads a restore plan. Prints it without its checksum, and then a line NAME VALUE for each field that the phases use.
+# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
+# checksum. Then prints a line NAME VALUE for each field that the phases use.
 [inputs] | select(length == 1)[0]
 | del(.checksum), ({checksum, format, steps, fence, survivors} + .promotion + .facts.options
   + (.facts | {recoveryHost: .host, bundle, recovery, boot, uptime, addresses, fileRevision: .data.fileRevision})

@@ -18,7 +18,7 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
+# Exits unless --save-plan can write its file without destroying anything but an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -41,8 +41,8 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
-# `event` says what happened at that uptime, for the error message.
+# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
+# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -61,8 +61,8 @@ read_stored_plan() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
-# Earlier releases had no restore plan, and recorded this in the file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
+# had no restore plan, and recorded that fact in the marker file `current`.
 is_restored_data_current() {
   local rule
   rule=$(read_stored_plan .promotion.rule) || abort
@@ -72,7 +72,7 @@ is_restored_data_current() {
 # Succeeds if this recovery restores a backup, rather than this host's own etcd data.
 is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
-# Prints the addresses that differ from the inventory's, in the form of --moved.
+# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
 format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do

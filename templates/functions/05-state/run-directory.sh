@@ -1,7 +1,7 @@
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -19,13 +19,14 @@ exit_already_done() {
   exit 0
 }
 
+# Exits successfully if this script has already finished for its target host, in the current recovery.
 exit_if_done() {
   if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -40,8 +41,8 @@ generate_recovery_id() {
   echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
-# named after the ID of the plan that began it, so this sets PLAN to that ID.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
+# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -51,7 +52,7 @@ use_plan_id_of_current_recovery() {
   fi
 }
 
-# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
   use_plan_id_of_current_recovery
@@ -63,8 +64,8 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
-# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
+# this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
   use_plan_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
@@ -73,8 +74,8 @@ select_current_recovery_dir() {
 
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery started is down.
-# Sets RUN_DIR for phase 1: to the recovery in progress, or to a new one if the latest got as far as phase 4.
+# Exits unless any rollback on this host has finished, and no cluster from an unfinished recovery is running. Sets
+# RUN_DIR for phase 1. A recovery in progress is continued, but a new one begins if the latest has reached phase 4.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -90,8 +91,8 @@ select_recovery_dir_for_phase_1() {
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
-# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
-# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
+# Exits if another server is serving the cluster that this recovery has restored. That cluster then has quorum without
+# this host, so no new recovery is needed. The operator only has to wait for this host to start.
 require_restored_cluster_down() {
   local host
   host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
@@ -101,8 +102,7 @@ require_restored_cluster_down() {
   fi
 }
 
-# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
-# nothing.
+# Prints another server that is serving the restored cluster, or nothing. The argument names the recovery, as PLAN-N.
 find_server_in_restored_cluster() {
   local name="$1"
   local serving host published
@@ -112,10 +112,10 @@ find_server_in_restored_cluster() {
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
       retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
-      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
-      # A host that has no credentials cannot ask at all.
+      # Skip a server that rejects this host's credentials: it belongs to a different cluster, because the restored
+      # cluster accepts them. Also skip the server if this host has no credentials with which to ask.
       if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
-      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
+      die 75 "could not read whether etcd on ${host} belongs to the restored cluster: $(<"${SCRATCH}/error")" \
         'run this script again in a minute'
     elif [[ "${published%.*}" == "${name}" ]]; then
       echo "${host}"
@@ -124,9 +124,8 @@ find_server_in_restored_cluster() {
   done
 }
 
-# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the start
-# guard's directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery
-# is needed.
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
+# joined by then, so running phase 4 again is enough. No new recovery is needed.
 is_phase_4_interrupted() {
   if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -141,8 +140,8 @@ require_no_partial_rollback() {
   fi
 }
 
-# Exits unless every other recovery on this host has finished or been rolled back.
-# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
+# Exits unless every other recovery on this host has finished or been rolled back. An unfinished recovery must be dealt
+# with first, because the etcd data that it has set aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
   for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
@@ -154,7 +153,7 @@ require_no_unfinished_recovery() {
   done
 }
 
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
 get_host_of_recovery() {
   local without_cluster="${1#"${CLUSTER}-"}"
   printf '%s\n' "${without_cluster%-*-*}"
@@ -172,8 +171,8 @@ get_recorded_recovery_host() {
   done
 }
 
-# Sets HOST and RECOVERY_HOST in a script that all hosts share. The recovery host defaults to that of the latest
-# recovery in which this host has taken part.
+# Sets HOST and RECOVERY_HOST in a script that all hosts share. By default, RECOVERY_HOST is taken from this host's
+# latest recovery.
 select_hosts_of_current_recovery() {
   local recorded
   select_local_host
@@ -181,8 +180,8 @@ select_hosts_of_current_recovery() {
   select_recovery_host "${recorded:-${1:-}}"
 }
 
-# Succeeds if the recovery in a directory has set the old etcd data aside, but has neither started with new data nor
-# finished a rollback.
+# Succeeds if the recovery in a directory has stopped halfway. That means that the old etcd data is set aside, but the
+# host has neither started with new data nor finished a rollback.
 is_unfinished_recovery_dir() {
   local directory="$1"
   local state
@@ -210,8 +209,8 @@ is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
-# superseded, so they can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already exists. Marks all earlier recoveries on this host as
+# superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
@@ -228,11 +227,12 @@ create_recovery_dir() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires a directory that exists only on
-# hosts whose etcd data belongs to this recovery, so a server with old data stays down. That directory is outside
-# RUN_DIR, so that deleting RUN_DIR to free space never keeps a service from starting.
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. The directory is outside RUN_DIR, so that the service can still start after
+# someone deletes RUN_DIR to free space.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
+# Creates the directory that the start guard requires, so that this host's Control Plane can start.
 allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
   run flush_to_disk plan-recovery/joined
@@ -255,7 +255,7 @@ require_restored_cluster() {
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
-      "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
+      "${finish}. If another server is the recovery host, run recover.sh there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   require_matching_recovery_number
@@ -268,10 +268,11 @@ require_accepted_login() {
     die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
   elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
     die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+      "correct the clock (date). If the clock is right and the certificates are damaged, ${REJOIN_ADVICE}"
   fi
 }
 
+# Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then

@@ -1,7 +1,7 @@
 # A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
-# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
+# Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
+# attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
 set_aside() {
   local name target attempt
   for name in "$@"; do
@@ -50,7 +50,8 @@ get_original_data_dir() {
   if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+# Sets the owner of a restored directory. If the inventory names no owner, copies the owner, mode and SELinux label from
+# the original etcd directory.
 set_restored_data_owner() {
   local directory="$1"
   local original

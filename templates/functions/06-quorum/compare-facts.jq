@@ -1,5 +1,6 @@
-# Reads two restore plans, and describes the first observed fact in which they differ. Times are ignored. So are the
-# databases: they only serve to predict the outcome, and come from etcd data whose revision is already compared.
+# Reads two restore plans, and describes the first difference in what check.sh found on the hosts. Ignores
+# times. Also ignores the databases, which only serve to predict the outcome. They come from the etcd data, so
+# comparing its revision is enough.
 def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
 
 [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]

@@ -1,8 +1,8 @@
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Exits unless --fenced names only other servers.
-# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
-# A host whose IP address has changed is also accepted, because its old machine has to be fenced.
+# Exits unless --fenced names only other servers. Two more kinds of host are accepted:
+# - a voting member listed in the backup, because the inventory may lack that server
+# - a host whose IP address has changed, because its old machine has to be fenced
 require_valid_fenced_option() {
   local backup_voters="$1"
   local host fenced="${OPTIONS[--fenced]:-}"
@@ -14,9 +14,8 @@ require_valid_fenced_option() {
   done
 }
 
-# Exits unless the operator confirms that each unreachable server is off. A saved restore plan lists those servers, but
-# does not count as confirmation, because one may have been switched on since. Sets HAS_WAITED if the operator had to be
-# asked.
+# Exits unless the operator confirms that each unreachable server is off. A saved restore plan is no confirmation,
+# because a server may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host
   local -a unconfirmed=()
@@ -35,8 +34,8 @@ require_fencing() {
   fi
 }
 
-# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
-# Several servers in one zone are confirmed together, by the name of that zone.
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local groups group name host machines verb pronoun question

@@ -1,5 +1,6 @@
-# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
-# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
+# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
+# `HOST unknown` if it may have one.
 include "quorum-rule";
 include "split-brain-rule";
 [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]

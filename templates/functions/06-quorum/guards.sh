@@ -1,8 +1,8 @@
 # Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
-# is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
+# Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
+# data is unchanged, and nobody else is recovering. Loads the restore plan that phase 1 has applied.
 require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -12,7 +12,7 @@ require_restore_plan_still_valid() {
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
   addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+    die 78 "the changed host addresses differ between this run (${addresses:-none}) and phase 1 (${RESTORE[addresses]:-none})" "${fix}"
   fi
   require_service_stopped
   original=$(get_original_data_dir)
@@ -23,8 +23,8 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
-# database in the meantime.
+# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on this data
+# meanwhile.
 lock_etcd_database() {
   local file="$1"
   local descriptor
@@ -35,8 +35,8 @@ lock_etcd_database() {
   fi
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Otherwise
-# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Someone else may
+# have stopped a missing server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
   for host in ${RESTORE[survivors]:-}; do
@@ -48,15 +48,16 @@ require_no_concurrent_recovery() {
   done
 }
 
+# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
 probe_surviving_server() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back. A phase that does not expose the restored data to other
-# hosts waits only 0.3 s for a connection, because databases are down meanwhile. That is too short for TCP to retransmit
-# a lost packet, so the other phases use the default timeout.
+# repeats this check, because a fenced host may have come back. The argument is the connection timeout. Phases pass 0.3
+# s to keep the outage short, except when they expose the restored data to other hosts. They then use the default, which
+# lets TCP resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
@@ -72,9 +73,9 @@ require_no_other_cluster() {
   fi
 }
 
-# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
-# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
-# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
+# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
+# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -83,16 +84,16 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
-# without this host (see record_old_cluster_leader), and the data has not advanced since.
+# Succeeds if the restore plan is wrong to treat this host's etcd data as current. The evidence is that the old cluster
+# was seen with a leader (see record_old_cluster_leader), and this host's revision has not advanced since.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
 
-# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
-# may have restored quorum. If this host's etcd does not say, exits if any fenced server is back, because a leader would
-# need one of them.
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
+# restored quorum meanwhile. If the local etcd does not answer, this exits as soon as any fenced server is back, because
+# quorum would need such a server.
 require_local_etcd_still_leaderless() {
   local has_leader absent host listening
   local -a peer_urls=()
@@ -107,7 +108,7 @@ require_local_etcd_still_leaderless() {
   fi
 }
 
-# Exits unless a second run of check.sh has observed the same facts as the first. The arguments are their restore plans.
+# Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
 require_same_facts() {
   local old_plan="$1" new_plan="$2"
   local change

@@ -1,9 +1,9 @@
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
 # then promote a replica there, which this host's etcd data knows nothing about.
 
-# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
-# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that may have one.
+# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
+# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
+# cluster. Prints `HOST unknown` for a server that may have a leader.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
   local host state answers found outsiders=''

@@ -1,17 +1,17 @@
-# The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
 # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
 # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
 def quorum_size: length / 2 | floor + 1;
 def ids_in(states): map(select(.state | IN(states)).id);
 
-# Members can disagree about who the voting members are, so every reported list is considered. The servers in
-# the inventory are used only if no member reports a list.
+# Returns each server's list of voting members, because the servers can disagree. If no server reports a list,
+# returns the inventory's servers as the only list.
 def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
 def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-# Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-# majority, because quorum is lost only if no list has one.
+# Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+# if no list has a majority. So this uses the list that is closest to a majority.
 def count_voters:
   ids_in("running", "startable") as $can_run
   | reported_voter_lists
@@ -19,9 +19,11 @@ def count_voters:
     | .missing = .required - (.available | length))
   | min_by(.missing);
 
-# Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-# member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-# the result.
+# Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+# requires:
+# - No server has a leader, or may have one.
+# - Every voting member is in the inventory.
+# - Too few members can run to elect a leader.
 def assess_quorum:
   count_voters as $count
   | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}

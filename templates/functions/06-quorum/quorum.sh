@@ -2,9 +2,10 @@
 #
 # Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
 # not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
+# Rule: a recovery proceeds only if all of these are true:
+# - No server has a leader, and too few voting members can run to elect one.
+# - The operator confirms that every unreachable server is fenced.
+# - No running server has newer data than the data to be restored.
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
@@ -21,8 +22,8 @@ assess_quorum_from_probes() {
 }
 
 # Exits unless no server has a leader, and too few voting members can run to elect one. Unreachable servers count as
-# down here, so phase 1 must also have the operator confirm that they are off. `source` is `local` if this host's own
-# etcd data is to be restored.
+# down here, so phase 1 must also have the operator confirm that they are off. The argument is `local` if the recovery
+# restores this host's own etcd data.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
@@ -35,7 +36,7 @@ require_quorum_lost() {
     if [[ "${service_state}" != 'stopped' ]]; then
       stop_command=$(get_stop_command)
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
+        "if it has just started, wait a minute; otherwise correct the ports. If the ports are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
     if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
@@ -44,7 +45,7 @@ require_quorum_lost() {
   # Rarely: no server can report the voting members
   if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
 
-  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
+  # This host cannot vote if its certificate lacks its new address, because the old members then reject it.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
 
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
@@ -57,20 +58,20 @@ require_quorum_lost() {
   fi
 }
 
-# Exits if a client host's API is up, because that needs an etcd cluster with a leader. An outdated bundle may list the
-# current servers as client hosts, and would otherwise mistake their healthy cluster for a lost one.
+# Exits if a client host's API is up, which proves that some etcd cluster has a leader. An outdated bundle may list the
+# current servers as client hosts. Without this check, it would mistake their healthy cluster for a lost one.
 require_no_serving_client() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
     die 78 "the API is up on ${serving}, so some cluster has quorum, but not with the servers in this bundle's inventory" \
-      "use a current bundle. Only if the Control Plane on ${serving} belongs to another cluster, stop it, and run this script again"
+      "use a current bundle. If the Control Plane on ${serving} belongs to a different cluster, stop it instead, and run this script again"
   fi
 }
 
 # Prints advice for the case that enough voting members can run to elect a leader.
 get_quorum_not_lost_advice() {
-  local start_command advice='quorum is not lost: start them and let them reach each other'
+  local start_command advice='quorum is not lost: start those servers, and let them reach each other'
   if has_marker_file id; then
     echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
     return
@@ -80,7 +81,7 @@ get_quorum_not_lost_advice() {
     advice+=" (here: ${start_command})"
   fi
   advice+='. If the data here is damaged, add --from BACKUP'
-  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any server that has not rejoined since an earlier recovery'; fi
   echo "${advice}"
 }
 
@@ -138,7 +139,7 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"

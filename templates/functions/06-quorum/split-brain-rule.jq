@@ -1,11 +1,11 @@
-# The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
-# servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
-# `reportsNoLeader` if it has said that it has no leader.
+# The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
+# quorum-rule.jq first. The input is that file's list of servers, with two optional fields: `clusterId`
+# (etcd's cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-# Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
-# $cluster has its `clusterId` and the names of its `members`, as far as they are known. The ID alone is not enough,
-# because etcd's --force-new-cluster keeps it. A member that answers only on its peer port has either restarted
-# without a leader, or is slow. It can have a leader only if most of its voting members are up.
+# Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
+# server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
+# enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
+# just slow. So it counts as `unknown` if most of its voting members are up.
 def find_other_cluster($cluster):
   map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
     or ($cluster.members and (.id | IN($cluster.members[]) | not))))

@@ -1,3 +1,4 @@
+# Puts this host's new IP address into the settings of its Control Plane.
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
 # Puts a host's new IP address into the environment of its Swarm service. The Control Plane advertises the addresses in
@@ -14,9 +15,9 @@ set_service_address() {
   run docker_retry service update --detach "${changes[@]}" "${service}"
 }
 
-# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
-# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
-# node's address is still valid if the Swarm runs on a separate network that has not changed.
+# Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
+# A Swarm node keeps the address with which it joined, even after --force-new-cluster. Fails if that address still
+# works, as when the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -45,10 +46,10 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
-# Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
+# Prints the patroni.yaml from standard input unchanged. Only systemd needs pg_hba edited when a host's IP address
+# changes. On Swarm, instances connect over their database's own network, whose addresses stay the same.
 allow_new_addresses_in_pg_hba() { cat; }
 
-# Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
-# it contains only the instance's name on the database's network.
+# Does nothing on Swarm. Here a Postgres certificate has only the instance's name on the database's network, so it stays
+# valid when the host's IP address changes.
 renew_instance_certificate() { :; }

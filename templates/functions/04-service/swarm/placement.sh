@@ -17,6 +17,7 @@ probe_service_node() {
   probe_node "${node}"
 } 2>/dev/null
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
@@ -46,15 +47,15 @@ pin_service() {
   fi
 }
 
-# Adds to the effects that the operator confirms: a new Swarm node replaces the host's old one, which is removed.
+# Declares an effect for the operator to confirm: a new Swarm node replaces the host's old node, which is removed.
 announce_swarm_node_replacement() {
   local host="$1"
   announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
   add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
-# Succeeds only if Docker reports that a Swarm node does not exist, for example because it belonged to an earlier Swarm.
-# After any other error, the node may still exist.
+# Succeeds if Docker reports that a Swarm node does not exist, such as a node of an earlier Swarm. Fails on any other
+# error, because the node may then still exist.
 is_unknown_swarm_node() {
   local node="$1"
   local error
@@ -86,14 +87,14 @@ start_client_service() {
 }
 
 # Moves a client host's Control Plane service to a new Swarm node. If no registry serves the image, the node must
-# already have it, which a manager cannot check. A host that the Control Plane still lists has its old disk, and so has
-# the image with its digest. A new machine has at most an image from `docker load`, which has no digest, so its service
-# is changed to use only the version tag. The placement constraint is changed last, because a rerun takes it as proof
-# that the move is complete.
+# already have it. A manager cannot check that, so this assumes:
+# - A host that the Control Plane still lists has its old disk, and so has the image with its digest.
+# - A new machine has at most an image from `docker load`, without a digest. So its service is switched to the tag.
+# The placement constraint is changed last, because a rerun takes it as proof that the move is complete.
 move_client_service() {
   local service="$1" node="$2" host="$3"
   local old_node image advice
-  # Announce the change here too: the preflight checks miss a node that joins later, or if Docker does not answer.
+  # Declare the effect here too. The preflight checks miss it if the node joins after them, or if Docker did not answer.
   old_node=$(get_pinned_node "${service}")
   if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_swarm_node_replacement "${host}"; fi
   image=$(get_service_image "${service}")
@@ -121,7 +122,7 @@ probe_client_node() {
   if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
 }
 
-# Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
+# Succeeds if a host's replacement machine has joined the Swarm, but the host's service is still pinned to the old node.
 has_replacement_swarm_node() {
   local host="$1"
   local pinned state
@@ -131,8 +132,8 @@ has_replacement_swarm_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
-# machine is up. Otherwise fails.
+# Prints evidence that a host's original machine is up: a phrase saying that its Swarm node is ready. Fails if the node
+# is not ready.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state

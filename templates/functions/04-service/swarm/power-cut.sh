@@ -1,7 +1,6 @@
-# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate.
-# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
-# takes 20 s to answer without a Swarm leader. The argument is `force-new-cluster` if the calling script can run "docker
-# swarm init --force-new-cluster", which renews an expired certificate.
+# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
+# the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
+# directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
 require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -15,12 +14,12 @@ require_working_disk_and_clock() {
     return
   fi
   require_clock_in_cert_validity "${certificate}" \
-    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
-# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
-# Docker cannot restart its manager with that certificate.
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. (A
+# Swarm without a leader renews no certificates itself.) That command needs this manager to be still running, because
+# Docker cannot restart a manager whose certificate has expired.
 can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
@@ -33,8 +32,8 @@ can_renew_expired_swarm_cert() {
   is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
 }
 
-# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
-# Swarm would not start the service here. Takes the output of "docker service inspect".
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
 require_placement_matches_host() {
   local service="$1"
   local constraints

@@ -29,15 +29,15 @@ has_tag() {
   [[ "${name##*/}" == *:* ]]
 }
 
-# Succeeds if an image's tag names a version. Other tags, such as the default "latest", move to each new release, and a
-# newer release would migrate the data irreversibly. Only the digest identifies the version of such an image.
+# Succeeds if an image's tag names a version. A tag such as "latest" is unsafe without a digest, because it moves to
+# each new release. A newer Control Plane would migrate the data irreversibly.
 has_version_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:*[0-9]* ]]
 }
 
-# Makes a service refer to its image by tag alone. `docker stack deploy` pins a service to a digest, but an image from
-# `docker load` has only its tags. The caller must check that the tag names a version.
+# Makes a service refer to its image by tag alone, so that it can use an image from `docker load`. Such an image lacks
+# the digest to which `docker stack deploy` has pinned the service. The caller must check that the tag names a version.
 switch_service_to_image_tag() {
   local service="$1" image="$2"
   info "No registry serves ${image}, so ${service} now uses the tag alone"
@@ -45,8 +45,8 @@ switch_service_to_image_tag() {
   run docker_retry service update --detach --no-resolve-image --image "${image%@*}" "${service}"
 }
 
-# Prints instructions for running a service on an image from `docker load`. They are needed if the service's tag, such
-# as "latest", does not name a version, because a loaded image has no digest to identify it.
+# Prints instructions for running a service on an image from `docker load`. Such an image has no digest. So if its tag
+# is not a version, as with "latest", the operator has to check the version and tag the image.
 print_image_tagging_advice() {
   local service="$1"
   local command="docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"

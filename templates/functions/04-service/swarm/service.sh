@@ -1,3 +1,4 @@
+# Exits if Docker, which runs the Control Plane, is not installed.
 require_service_manager() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
@@ -29,18 +30,18 @@ require_service_matches_inventory() {
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
     # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
-    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
+    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
   require_container_matches_inventory "${container}"
 }
 
-# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
-# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
-# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
+# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. This repeats a
+# preflight check, because that check is skipped while the Swarm has no leader.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -62,8 +63,8 @@ require_container_matches_inventory() {
   require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
-# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
-# that parent, the inventory's path is still mounted, but may contain an old copy.
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
 require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
@@ -79,7 +80,7 @@ require_data_dir_matches_inventory() {
   fi
 }
 
-# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
 require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -110,6 +111,7 @@ get_config_path() {
   map_container_paths "${mounts}" <<<"${path}"
 }
 
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
 has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
@@ -143,8 +145,8 @@ stop_service() {
   kill_containers
 }
 
-# Prints `stopped` if the service has no scheduled task, and otherwise scales it to 0 again. Swarm can miss a scale-down
-# that arrives while it is replacing a task, and would then start the new task 5 s later.
+# Prints `stopped` if the service has no scheduled task. Otherwise scales the service to 0 again, because Swarm can miss
+# a scale-down while it is replacing a task. Swarm would then start the new task 5 s later.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -156,7 +158,7 @@ cancel_pending_swarm_tasks() {
   fi
 }
 
-# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+# Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
 kill_containers() {
   local containers id
   containers=$(get_containers)
@@ -194,8 +196,7 @@ start_returning_service() {
 }
 
 # Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
-# error yet.
+# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -204,15 +205,15 @@ require_no_service_error() {
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
-      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+      "if the Swarm node of the service is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
   elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
 }
 
-# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
-# trying if it fails once to rejoin the Swarm after --force-new-cluster was run on another manager.
+# Prints the state of a returning host's API, or why no container is running. The state "swarm error" is permanent. It
+# means that Docker has failed to rejoin the Swarm after --force-new-cluster on another manager, and has stopped trying.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -253,8 +254,8 @@ disable_removed_host_service() {
   if is_listed "${service}" "${existing}"; then update_and_unblock_service "${service}" --replicas 0; fi
 }
 
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -278,7 +279,7 @@ flag_recovery_in_progress() {
   run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
 }
 
-# Removes the recovery label from every node, including an earlier recovery host that was itself lost.
+# Removes the in-progress label from every Swarm node, because a lost host may still have it from an earlier recovery.
 clear_recovery_in_progress() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)

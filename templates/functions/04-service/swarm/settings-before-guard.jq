@@ -1,8 +1,11 @@
-# Reads "docker service inspect", and prints the settings that the start guard (block_start_until_recovered) overrides,
-# so that they can be restored later. The fields are separated by semicolons: the restart delay that an earlier start
-# guard has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits
-# have to be lifted, because a guarded task fails until its host has been recovered, and Swarm must keep retrying it.
-# The last field is the directory that an existing start guard mounts, unless the service is scaled down.
+# Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
+# restored later. The five fields are separated by semicolons:
+# - the restart delay that an earlier start guard has saved
+# - the current restart delay
+# - the etcd mode
+# - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
+#   failing task until the host has been recovered
+# - the directory that an existing start guard mounts, unless the service is scaled down
 .[0].Spec | [
   .Labels["plan.recovery.env"] // "",
   ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),

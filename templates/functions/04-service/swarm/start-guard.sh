@@ -1,7 +1,7 @@
-# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a start guard to its Swarm
-# service. The guard is a bind mount of a directory that exists only after the recovery script on that server has
-# created it. Until then the task fails and Swarm retries it, so it starts as soon as the directory exists. The
-# service's original settings are saved in labels, from which update_and_unblock_service restores them.
+# Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
+# guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
+# soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
+# for update_and_unblock_service to restore.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -10,8 +10,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. Swarm would keep the task that is waiting for the lost server, but would never
-  # schedule it, because that task now belongs to an earlier version of the service.
+  # Never add the same guard twice. After a second update, the task that waits for the lost server would belong to an
+  # old version of the service. Swarm would keep that task, but never schedule it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -19,7 +19,7 @@ block_start_until_recovered() {
   fi
   if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
+  # The source path is quoted as a CSV field, because Docker parses --mount-add as CSV.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
     "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
@@ -53,7 +53,7 @@ update_and_unblock_service() {
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
-# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+# Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)
@@ -62,6 +62,7 @@ get_deployed_hosts() {
   done
 }
 
+# Stops the Control Planes of the given hosts, by scaling their Swarm services to 0.
 scale_down_hosts() {
   local deployed host
   local -a scales=()
@@ -71,6 +72,7 @@ scale_down_hosts() {
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
+# Removes the start guards from the other servers' services, and scales those services to 0.
 unblock_and_stop_other_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do disable_removed_host_service "${SERVICE_OF["${host}"]}"; done

@@ -1,5 +1,5 @@
-# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. A Swarm without a leader starts
-# nothing. But a Docker daemon that has just started may still find its leader, so that also counts as `starting`.
+# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
+# nothing. But Docker may still find its leader in its first 45 s, so that period also counts as `starting`.
 probe_service_start() {
   local service="$1"
   local containers replicas docker_start now state='down'

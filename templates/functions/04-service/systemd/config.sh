@@ -1,5 +1,5 @@
-# Compares the configuration file with the inventory. With another port, a healthy cluster would look lost. With another
-# host ID or etcd mode, this host would join under the wrong identity or role.
+# Exits if the Control Plane's configuration file differs from the inventory. With a wrong port, a healthy cluster would
+# look lost. With a wrong host ID or etcd mode, this host would join under the wrong identity or role.
 require_config_matches_inventory() {
   local credentials_dir="$1"
   local file="${CONFIG_FILE}" mode='client'
@@ -12,7 +12,7 @@ require_config_matches_inventory() {
   require_config_setting "${file}" orchestrator systemd unset
   require_config_setting "${file}" data_dir "${DATA_DIR}" unset
   require_config_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}" \
-    "unless ${CONFIG_FILE} sets host_id, it is the host name. If that has changed, run: hostnamectl set-hostname ${HOST}"
+    "host_id defaults to the host name, unless ${CONFIG_FILE} sets it. If the host name has changed, run: hostnamectl set-hostname ${HOST}"
   require_config_setting "${file}" http.port "${API_URL##*:}" 3000
   require_config_setting "${file}" etcd_mode "${mode}" server
   if [[ "${mode}" == 'server' ]]; then
@@ -21,6 +21,7 @@ require_config_matches_inventory() {
   fi
 }
 
+# Exits if a setting of the Control Plane has a different value than the inventory expects.
 require_config_setting() {
   local file="$1" key="$2" expected="$3" default="$4"
   local fix="${5:-"set ${key} in ${CONFIG_FILE}, or correct the inventory and compile again"}"
@@ -41,7 +42,8 @@ require_config_setting() {
   fi
 }
 
-# Succeeds if this host's backup has a configuration, and this machine has none or only the package's default.
+# Succeeds if the Control Plane's configuration file should come from this host's backup. The backup must have that
+# file, and this machine must have either no configuration or the package's default.
 is_config_from_backup() {
   local credentials_dir="$1"
   local saved="${credentials_dir}/files${CONFIG_FILE}"
@@ -51,6 +53,7 @@ is_config_from_backup() {
   is_true -Rs '[fromjson? | objects | keys[]] == ["data_dir", "orchestrator"]' "${CONFIG_FILE}"
 }
 
+# Installs the Control Plane's configuration file from an extracted backup.
 install_config() {
   local credentials_dir="$1"
   # Change: write ${CONFIG_FILE} (from the backup, keeping a numbered copy)

@@ -1,7 +1,7 @@
 # How the Control Plane is installed on this host: its version and the files that it reads.
 
-# Prints the paths of the Control Plane unit's drop-in files. The drop-ins that the recovery scripts install are left
-# out, because they refer to scripts that a new machine does not have.
+# Prints the paths of the drop-in files of the Control Plane's unit. Leaves out plan's own drop-ins, because they refer
+# to scripts that a new machine does not have.
 list_drop_ins() {
   local drop_in
   for drop_in in "/etc/systemd/system/${SERVICE%.service}.service.d/"*.conf; do

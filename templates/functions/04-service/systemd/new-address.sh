@@ -27,10 +27,10 @@ restart_running_instance() {
   run systemctl try-restart "patroni-${instance}"
 }
 
-# Edits the pg_hba rules of a patroni.yaml on standard input, so that the users pgedge and patroni_replicator can log in
-# from any address, still only with their certificates. Hosts that return later may have new addresses, which this host
-# cannot know yet. A database update would add those addresses, but it first waits for the replicas on those hosts, so
-# the replicas must already be able to connect.
+# Lets the Postgres users pgedge and patroni_replicator log in from any address, still only with their certificates.
+# Edits the pg_hba rules of a patroni.yaml on standard input. Hosts may return later with new addresses, which are not
+# known yet. A database update cannot add those addresses in time, because it first waits for the replicas on those
+# hosts to connect.
 allow_new_addresses_in_pg_hba() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
 
 # Reissues an instance's certificate for a new address, because a replica verifies the address of its primary.

@@ -1,5 +1,5 @@
-# Exits unless the Postgres packages are installed. The Control Plane looks for them only after its etcd has become a
-# voting member, and exits if they are missing. In a cluster of two members, that would lose quorum again.
+# Exits unless the Postgres packages are installed. Without them, the Control Plane exits, but only after its etcd has
+# become a voting member. A cluster of two members would then lose quorum again.
 require_postgres_packages() {
   local packages
   if ! packages=$(get_installed_packages); then
@@ -11,7 +11,7 @@ require_postgres_packages() {
   fi
 }
 
-# Prints the name and version of each package. Like the Control Plane, it chooses the tool by the distribution.
+# Prints the name and version of each installed package. Chooses dpkg or rpm by distribution, as the Control Plane does.
 get_installed_packages() {
   if grep -Eq '^ID(_LIKE)?=.*debian' /etc/os-release; then
     # shellcheck disable=SC2016  # fields of dpkg-query
@@ -22,6 +22,7 @@ get_installed_packages() {
   fi
 }
 
+# Succeeds if the Control Plane would find a Postgres that it accepts. The argument lists the installed packages.
 has_usable_postgres() {
   local packages="$1"
   local majors major

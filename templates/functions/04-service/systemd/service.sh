@@ -1,3 +1,4 @@
+# Exits if systemctl, which manages the Control Plane, is not installed.
 require_service_manager() { require_commands 'systemctl'; }
 
 # Prints running or stopped for this host's Control Plane. A unit that is waiting to be restarted counts as stopped.
@@ -54,8 +55,8 @@ END
   # Change: systemctl daemon-reload
   run systemctl daemon-reload
 
-  # Without quorum the Control Plane ignores SIGTERM, and etcd is crash-safe. Queuing the stop first keeps
-  # Restart=on-failure from bringing it back.
+  # Kill the Control Plane, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes. Queue a stop
+  # first, so that Restart=on-failure does not start the unit again.
   # Change: systemctl stop --no-block ${SERVICE}
   run systemctl stop --no-block "${SERVICE}"
   # Change: systemctl kill --signal=KILL ${SERVICE}
@@ -64,7 +65,7 @@ END
     'inactive|failed' get_unit_property ActiveState
 }
 
-# Starts this host's Control Plane. Also enables the unit, because on a new machine it would not start after a reboot.
+# Starts this host's Control Plane. Also enables its unit, so that a new machine starts it after a reboot too.
 start_service() {
   remove_drop_in plan-recovery-hold.conf
   # Change: systemctl enable ${SERVICE}
@@ -77,10 +78,11 @@ start_service() {
   fi
 }
 
+# Stops the Control Plane of a server that has come back after the recovery.
 stop_returning_service() { stop_service; }
 
-# Starts the Control Plane of a host that has come back after the recovery, and leaves the state of its API in
-# LAST_STATE. A temporary drop-in forces etcd server mode. Once the Control Plane has joined, it saves that mode itself.
+# Starts the Control Plane of a server that has come back after the recovery. Leaves the API's state in LAST_STATE. A
+# temporary drop-in forces etcd server mode, until the Control Plane has joined and saves that mode itself.
 start_returning_service() {
   write_drop_in plan-recovery-server-mode.conf <<END
 [Service]
@@ -119,5 +121,5 @@ flag_recovery_in_progress() {
 
 clear_recovery_in_progress() { run rm -f -- plan-recovery/in-progress; }
 
-# Always fails, because systemd cannot tell whether another machine is up.
+# Always fails, because a systemd cluster has no Swarm nodes that could show whether another machine is up.
 describe_if_swarm_node_ready() { false; }

@@ -1,5 +1,5 @@
-# The start guard keeps a lost host from starting with its old data after a recovery. It is self-contained, so that
-# moving or deleting a bundle never keeps the Control Plane from starting.
+# The start guard keeps a lost host from starting with its old data after a recovery. The guard's script needs no file
+# from the bundle, so the Control Plane can still start after the bundle is moved or deleted.
 install_start_guard() {
   local script drop_in
   script=$(get_start_guard_script)
@@ -17,7 +17,7 @@ remove_start_guard() {
   remove_drop_in plan-start-guard.sh
 }
 
-# The drop-in uses ExecStartPre, because systemd retries a unit after that fails, but not after ExecCondition fails.
+# Prints the drop-in that runs the start guard as ExecStartPre. With ExecCondition, systemd would not retry the unit.
 get_start_guard_drop_in() {
   local script="/etc/systemd/system/${SERVICE}.d/plan-start-guard.sh"
   printf '[Service]\nExecStartPre=/bin/bash %s\n' "${script}"
@@ -52,8 +52,8 @@ check_start() {
   return 1
 }
 
-# Prints the ID of the etcd cluster that the data here belongs to, which no etcd tool reports offline. Each
-# write-ahead log starts with a protobuf record of the member ID and the cluster ID, as base-128 varints.
+# Prints the cluster ID of this host's etcd data. No etcd tool reports that ID offline, so this decodes it from the WAL.
+# Each WAL file starts with a protobuf record that has the member ID and the cluster ID, as base-128 varints.
 get_local_cluster_id() {
   local header byte id=0 bits=0
   local varint='(( [89a-f].)* [0-7].)'
@@ -67,10 +67,10 @@ get_local_cluster_id() {
   printf '%x\n' "${id}"
 }
 
-# Succeeds if a peer's cluster was recovered without this host. A peer with the same CA but another cluster ID means
-# that one side was restored. The member list shows which: the old cluster still lists the recovery host, whereas the
-# restored cluster does not list a lost host. The request needs neither quorum nor a password, so it also works from a
-# removed host.
+# Succeeds if another server's cluster was recovered without this host. If that server has the same CA but a different
+# cluster ID, then one of the two clusters was restored. Its member list shows which: a restored cluster does not list
+# the lost hosts, but the old cluster still lists every server. The request needs neither quorum nor a password, so it
+# also works from a removed host.
 has_recovered_without() {
   local peer_url="$1" host="$2" cluster_id="$3"
   local response

@@ -1,5 +1,5 @@
-# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a start guard: a
-# bind mount of a directory that does not exist on a server until the recovery script there has created it.
+# Adds a start guard to each given server's service, so that its Control Plane cannot start on old etcd data. The guard
+# is a bind mount of a missing directory, which the recovery script on that server creates later.
 block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
