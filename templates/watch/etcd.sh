@@ -30,9 +30,9 @@ probe_endpoint() {
   state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
 }
 
-# Sets HEALTH for each server, HEALTHY_URL (the client URL of a healthy member), VOTERS and UNKNOWN_MEMBERS. The local
-# member is preferred if it is healthy, because in a split brain the others may belong to another cluster.
-# LOCAL_CLUSTER_ID is set only if the member list has come from the healthy local member.
+# Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
+# Asks the local member first if it is healthy, because in a split brain the other members may belong to another
+# cluster. LOCAL_CLUSTER_ID is set only if the local member has supplied the member list.
 load_cluster_state() {
   local results host state client_url peer_url response members
   local -a local_peers=() healthy_peers=() other_peers=()
@@ -101,8 +101,8 @@ probe_has_leader() {
   elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
     echo unknown
   else
-    # No client port answers. A member that has restarted without a leader answers only on its peer port, so count the
-    # members that do: if they are fewer than a quorum, there can be no leader.
+    # No client port answers, so count the members that answer on their peer port. A member that has restarted without a
+    # leader answers only there. If fewer than a quorum answer, there can be no leader.
     for row in "${ENDPOINTS[@]}"; do
       read -r host mode _ _ _ _ peer_url _ <<<"${row}"
       if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
@@ -155,10 +155,10 @@ check_membership() {
   fi
 }
 
-# Exports which cluster the local member belongs to, so that Prometheus can detect a split brain. This script cannot,
-# because the two clusters may be unable to reach each other. A member without a leader exports nothing, because it
-# accepts no writes. The voting members are included because etcd's --force-new-cluster keeps the cluster ID, and so can
-# a snapshot restore by hand. Neither label changes in a leader election.
+# Exports the local member's cluster ID and voting members, so that Prometheus can detect a split brain by comparing the
+# servers. This script cannot compare them itself, because the two clusters may be cut off from each other.
+# The ID alone is not enough, because --force-new-cluster keeps it, and so can a manual snapshot restore. A leader
+# election changes neither value. A member without a leader exports nothing, because it accepts no writes.
 export_cluster_identity() {
   local IFS=','
   if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi
@@ -170,8 +170,8 @@ export_cluster_identity() {
   fi
 }
 
-# Checks etcd's alarms and quota. The quorum check misses an alarm, because etcd keeps its leader while rejecting
-# writes.
+# Checks etcd's alarms and quota. During an alarm, etcd rejects writes but keeps its leader, so the quorum check would
+# not notice.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure

@@ -33,8 +33,8 @@ check_database_failure_tolerance() {
   fi
 }
 
-# Warns about each database in which a lost node could not be rebuilt. For each database, the last rehearsal has saved
-# the number of blockers, and the number of all problems, which includes those that only may make a rebuild fail.
+# Warns about each database in which a lost node could not be rebuilt. The last rehearsal has saved two counts for each
+# database: the blockers, and all problems (the blockers plus mere risks).
 check_node_rebuild_blockers() {
   local database blocking all
   if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi

@@ -28,7 +28,7 @@ get_local_endpoint() {
 }
 
 # Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
-# digest does not change the status, because this script also works as a Nagios plugin that is copied by itself.
+# digest is no cause for a warning, because this script may have been copied out of its bundle as a Nagios plugin.
 export_bundle_digest() {
   local digest
   digest=$(get_bundle_digest) || digest='unknown'
@@ -36,8 +36,8 @@ export_bundle_digest() {
     "digest=\"${digest:0:12}\""
 }
 
-# Prints the earliest expiry of the given certificates, in epoch seconds. If one is unreadable, prints its path instead,
-# and fails.
+# Prints the earliest expiry of the given certificates, in epoch seconds. If a certificate is unreadable, prints that
+# file's path instead, and fails.
 get_earliest_expiry() {
   local file not_after month day clock year timestamp expiry earliest=''
   local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
@@ -57,6 +57,7 @@ get_earliest_expiry() {
   echo "${earliest}"
 }
 
+# Checks when the given certificate files expire. The result is a warning within 30 days, and critical within 7.
 check_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
@@ -161,8 +162,8 @@ check_backup() {
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
-# Checks the age of the last off-host copy of the backup. If the inventory names no target for such copies, other backup
-# software can write the status file instead.
+# Checks the age of the last off-host copy of the backup. The time comes from plan-recovery/off-host-copy. If other
+# backup software makes the copies, that software can write the file.
 check_off_host_copy() {
   local timestamp
   if timestamp=$(get_status_field off-host-copy time); then
@@ -191,8 +192,8 @@ check_blocked_promotions() {
   fi
 }
 
-# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster, or may still have
-# old etcd data, which only the start guard keeps them from starting with.
+# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster. They may also still
+# have old etcd data, and then only the start guard keeps them from starting.
 check_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)
@@ -266,6 +267,7 @@ check_stack_node_constraints() {
   fi
 }
 
+# Prints the Swarm node IDs in the node.id constraints of a stack file.
 list_pinned_node_ids() {
   local stack_file="$1"
   sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | { grep -oE 'node\.id *== *[[:alnum:]-]+' || has_exit_status 1; } \

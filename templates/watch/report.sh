@@ -22,7 +22,7 @@ add_metric() {
   SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
 }
 
-# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
+# Adds a metric that is 1 if `value` equals `expected`. Otherwise the metric is 0, and a warning is added too.
 add_boolean_metric() {
   local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
   if [[ "${value}" == "${expected}" ]]; then

@@ -1,8 +1,8 @@
 # Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
 # snapshot is a backup too, but contains no certificates or configuration.
 
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
+# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
+# each name, because the clock may have been wrong.
 list_archives() {
   local candidate
   for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
@@ -64,7 +64,7 @@ reject_backup() {
   die 78 "${file} ${problem}" 'copy the file again, or use another backup'
 }
 
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+# Verifies the SHA-256 that etcd appends to a snapshot, because "etcdutl snapshot status" ignores that checksum.
 has_valid_snapshot_checksum() {
   local file="$1" expected actual
   expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
@@ -72,8 +72,8 @@ has_valid_snapshot_checksum() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
-# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
+# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
 get_snapshot_status() {
   local file="$1"
   local header='invalid database|file size too small|checksum error|version mismatch'
@@ -82,7 +82,8 @@ get_snapshot_status() {
     with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
 }
 
-# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
+# Prints a snapshot's revision, key count, storage version, size and CA fingerprint as JSON, for a backup's manifest.
+# Prints nothing if etcdutl finds the snapshot damaged.
 get_snapshot_metadata() {
   local file="$1" size token report
   size=$(get_file_size "${file}") || return
@@ -94,9 +95,9 @@ get_snapshot_metadata() {
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
-# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
-# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
-# at worst, the operator has to fence one more host.
+# Prints the voting members in a snapshot, by searching the file for their JSON records. The pattern skips learners,
+# whose records have an extra field before the name. A recently removed member may still be found in a free page of the
+# file. At worst, the operator then has to fence one more host.
 get_snapshot_voters() {
   local file="$1"
   { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
@@ -147,7 +148,7 @@ unpack_manifest() {
   fi
 }
 
-# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
+# Verifies the files in a backup archive against its manifest, and extracts every file except the etcd snapshot.
 open_archive() {
   local file="$1" directory="$2" checksums names size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
@@ -167,8 +168,8 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # With --apply, a large snapshot is not verified here, to avoid reading it twice: extract_snapshot verifies it before
-  # anything is stopped. --skip-snapshot skips a large snapshot too.
+  # Verify the snapshot, unless it is large and --apply or --skip-snapshot is given. With --apply, extract_snapshot
+  # verifies the snapshot before anything is stopped, so a check here would read it twice.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -189,9 +190,9 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
-# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
-# status of the original failure.
+# After a failed read of an archive, finds out whether the archive is to blame. The cause may instead be the
+# destination, such as a full disk, so this reads the archive again without writing anything. Exits if the second read
+# fails too. Otherwise returns the status of the first failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \
@@ -201,6 +202,7 @@ reject_if_truncated() {
   return "${status}"
 }
 
+# Reads the snapshot in an archive and discards it, to test whether the archive is readable.
 test_read_archived_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
@@ -212,8 +214,8 @@ require_snapshot_checksum() {
   fi
 }
 
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
+# Verifies a backup of any format, and exits if the backup is unusable. Writes manifest.json to the given directory and,
+# for an archive, also extracts the certificates and configuration there.
 open_backup() {
   local file="$1" directory="$2" format version ca
   require_responding_file_system "${file}" 'start its server, or use another copy of the backup'
@@ -236,7 +238,7 @@ open_backup() {
   fi
 }
 
-# Writes the etcd snapshot of a backup to `target`. open_backup must have verified the backup into `directory` first. A
+# Writes the etcd snapshot of a backup to the path `target`. Call open_backup first, with the same `directory`. A
 # snapshot from an archive is checked against the manifest.
 extract_snapshot() {
   local file="$1" directory="$2" target="$3"

@@ -17,9 +17,8 @@ get_backup_format() {
   esac
 }
 
-# Exits unless the age private key from --identity, if that is given, has any content.
-# Copies the key to the scratch directory, which is in memory, because it may come from a pipe that can be read only
-# once.
+# Exits unless the age private key from --identity is non-empty, if that option is given.
+# Copies the key to the in-memory scratch directory, because the key may come from a pipe that can be read only once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -41,6 +40,7 @@ read_age_private_key() {
   fi
 }
 
+# Exits if the program that decrypts or decompresses a backup is missing, or if age has no private key.
 require_decoder() {
   local file="$1" decoder="$2"
   if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
@@ -54,7 +54,7 @@ require_decoder() {
   fi
 }
 
-# Passes standard input through the given decoders, outermost first.
+# Decrypts and decompresses standard input by piping it through the given programs, such as age and gzip, in order.
 decode_backup() {
   local decoder="$1"
   if (($# > 1)); then
@@ -66,21 +66,22 @@ decode_backup() {
   fi
 }
 
-# Succeeds if age or a decompressor has either worked, or reported a damaged file or a wrong key. Fails for an error
-# that says nothing about the backup, such as a lack of memory.
+# Succeeds if the result of age or a decompressor says something about the backup: it is intact, it is damaged, or the
+# key is wrong. Fails for an unrelated error, such as a lack of memory.
 has_decoder_expected_outcome() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  # An I/O error is not damage, but age's message would match below, because it names the part that was being read.
+  # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
   if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
   has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if a backup archive can be decrypted and decompressed to its end. This runs the first decoder alone, then the
-# first two, and so on, because the failure of one program looks like a truncated file to the next.
+# Succeeds if a backup archive can be decrypted and decompressed to its end. To find out which program fails, this runs
+# the first program alone, then the first two, and so on. In a full pipeline, one program's failure looks like a
+# truncated file to the next program.
 is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0
@@ -94,8 +95,8 @@ is_backup_decodable() {
   done
 }
 
-# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
-# Writes the names of the decoders that were needed to the file "decoders" there.
+# Decrypts and decompresses the first 16 MiB of an archive into head.tar in the given directory. That much includes
+# every file except the snapshot. Also lists the programs that it used, such as age and gzip, in the file "decoders".
 read_archive_head() {
   local file="$1" directory="$2"
   local format error status size
@@ -113,7 +114,7 @@ read_archive_head() {
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(get_file_size "${directory}/head.tar")
-    # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
+    # After 16 MiB, head closes the pipe, which makes the decoding program fail. So ignore an error at that size.
     if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
     has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
     if [[ "${format}" != 'age' ]] || ((size > 0)); then

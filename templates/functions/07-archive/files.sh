@@ -1,12 +1,12 @@
 # Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
 # this machine, or else from this host's backup archive.
 
-# Sets the directory of the extracted backup from which the scripts take any file that this machine lacks.
+# Tells the scripts where a backup has been extracted. If this machine lacks a file, they then take it from there.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
-# Makes the later checks ignore this machine's files and use only the archive's, as a new machine would have to.
+# Makes the later checks behave as on a new machine: they ignore this machine's files, and use only the backup's.
 rehearse_as_new_machine() { NEW_MACHINE='yes'; }
 
 is_rehearsing_as_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
@@ -25,6 +25,7 @@ find_file_locally_or_in_backup() {
   fi
 }
 
+# Exits if a file is missing both on this machine and in the backup. The argument `user` says what needs the file.
 require_file() {
   local path="$1" user="$2"
   if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
@@ -36,15 +37,15 @@ require_file() {
 }
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
 get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
 }
 
-# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
-# scripts, and that would show only in phase 4, when the databases are already down.
+# Checks that the API's TLS files exist and have not expired. With bad files, the API would fail to start or would
+# reject the scripts. Without this check, nobody would notice until phase 4, when the databases are already down.
 require_valid_api_certificates() {
   local installed paths path file
   if ! installed=$(list_tls_files); then
@@ -68,8 +69,8 @@ require_valid_api_certificates() {
   if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
 }
 
-# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
-# only some of them have.
+# Succeeds if a certificate has expired. A file with several CA certificates never counts as expired, because the file
+# stays usable as long as one of them is valid.
 has_expired_certificate() {
   local file="$1"
   local count text
@@ -80,8 +81,8 @@ has_expired_certificate() {
   ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
 }
 
-# Installs the files from the extracted backup that this machine lacks, and creates any missing directory that the
-# Control Plane mounts.
+# Copies each file that is missing on this machine from the extracted backup. Also creates any missing directory that
+# the Control Plane mounts.
 install_archived_files() {
   local paths='' path
   if ! has_archive_files; then return; fi
@@ -100,9 +101,9 @@ install_archived_files() {
   done <<<"${paths}"
 }
 
-# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
-# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
-# covers the former address and none covers the new one.
+# Checks that the API's certificate covers this host's new address. The scripts cannot reissue the certificate, because
+# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So this exits if
+# some file covers the old address and no file covers the new address.
 require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''

@@ -24,8 +24,8 @@ get_host_from_remote_path() {
   if [[ "${location}" =~ ^\[(.*)\] ]]; then echo "${BASH_REMATCH[1]}"; else echo "${location%%:*}"; fi
 }
 
-# Checks that a backup destination for rsync or rclone is on another machine. Prints the problem if not, or else
-# nothing.
+# Prints why a backup destination for rsync or rclone is not on another machine. Prints nothing if the destination is
+# fine.
 get_backup_target_problem() {
   local program="$1" target="$2" proxy="$3"
   local directory='' address=''
@@ -50,7 +50,7 @@ get_backup_target_problem() {
   fi
 }
 
-# Prints the directory on this host that an rclone remote stands for, or nothing if it is not a local one.
+# If an rclone remote is really a directory on this host, prints that directory. Otherwise prints nothing.
 get_local_root_of_remote() {
   local target="$1" proxy="$2"
   call_rclone 60 "${proxy}" backend features "${target}" --quiet | jq -r 'select(.Features.IsLocal) | .Root'
@@ -83,7 +83,7 @@ describe_backup_target_login() {
   fi
 }
 
-# Calls rclone with root's configuration. The other arguments are rclone's.
+# Runs rclone with root's configuration, a time limit and a proxy. Passes the remaining arguments on to rclone.
 call_rclone() {
   local seconds="$1" proxy="$2"
   HOME=/root http_proxy="${proxy}" https_proxy="${proxy}" with_timeout "${seconds}" rclone "${@:3}"

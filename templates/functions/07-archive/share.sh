@@ -1,7 +1,8 @@
-# Backups may be on a network share, which the same outage may have made unreachable.
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
 
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
 is_file_system_responding() {
   local path="$1"
   local status=0 timed_out=124

@@ -17,8 +17,9 @@ get_release_number() {
   fi
 }
 
-# Exits if the Control Plane is of an older release than the one that wrote the data, or of a newer one without
-# --allow-upgrade. A development build has no release number to compare, so it only causes a warning.
+# Checks that a Control Plane's version (`actual`) matches the version that wrote the etcd data (`expected`). An older
+# release is refused, and a newer release needs --allow-upgrade. A development build has no release number, so it only
+# causes a warning.
 require_compatible_version() {
   local subject="$1" actual="$2" origin="$3" expected="$4"
   local actual_number expected_number
@@ -37,6 +38,7 @@ require_compatible_version() {
   fi
 }
 
+# Reports that the Control Plane may upgrade the etcd data: as a warning with --allow-upgrade, and otherwise by exiting.
 require_upgrade_allowed() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'
@@ -48,8 +50,8 @@ require_upgrade_allowed() {
   die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
 }
 
-# Exits if the image tag is "latest" and --allow-upgrade is missing, because that may be newer than the backup's
-# release.
+# Refuses the image tag "latest" unless --allow-upgrade is given, because such an image may be newer than the Control
+# Plane that wrote the backup.
 require_pinned_version() {
   local subject="$1" tag="$2"
   local expected number
@@ -60,6 +62,7 @@ require_pinned_version() {
     "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data irreversibly"
 }
 
+# Checks that the Control Plane version `actual` is compatible with the version that the backup has recorded.
 require_version_of_backup() {
   local subject="$1" actual="$2"
   local expected

@@ -1,6 +1,6 @@
-# Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
-# the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
-# node that listened on all addresses listens on $interface instead.
+# Prints the options that make "docker swarm init --force-new-cluster" keep the addresses of this Swarm node,
+# one word per line. The input is docker-state.json. If that file has no address to advertise, $address is
+# used. If $interface is set, it replaces the listen address 0.0.0.0.
 if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
 | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
 | {

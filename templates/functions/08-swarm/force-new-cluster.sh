@@ -1,7 +1,10 @@
-# Exits unless this machine either manages a Swarm that is usable and has no other recovery in progress, or has a stack
-# file from which to create one.
-# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, force (docker swarm init --force-new-cluster),
-# create, or replace (leave the Swarm and create an empty one, because this machine's address has changed).
+# Exits unless this machine manages a usable Swarm with no other recovery in progress, or has a stack file for creating
+# a new Swarm.
+# Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
+#   keep      nothing
+#   force     run docker swarm init --force-new-cluster
+#   create    create an empty Swarm, if there is none, and deploy the stack file
+#   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
 assess_swarm() {
   local node_state
   load_docker_info
@@ -34,8 +37,8 @@ assess_swarm() {
   fi
 }
 
-# Refuses to create a Swarm while the files of the old one exist. After --force-new-cluster has failed, Docker can
-# report no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
+# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
 require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
@@ -85,8 +88,8 @@ get_swarm_action() {
   fi
 }
 
-# Exits unless the Swarm has kept its quorum since phase 1. A lost manager that returns after --force-new-cluster
-# becomes a manager again, so the Swarm can lose quorum if that machine fails a second time.
+# Exits unless the Swarm has kept its quorum since phase 1. Quorum can be lost again, because a lost manager regains its
+# vote when it returns, and that machine may then fail a second time.
 require_swarm_quorum() {
   local counts reachable others
   load_docker_info
@@ -98,7 +101,7 @@ require_swarm_quorum() {
   fi
 }
 
-# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -107,8 +110,9 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
-# containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A closed port is not proof enough,
+# because a manager that is just starting has not opened its port yet. Forcing a new Swarm cluster by mistake would
+# restart containers for nothing.
 needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -116,7 +120,8 @@ needs_force_new_cluster() {
   [[ "${leader}" != 'elected' ]]
 }
 
-# Exits unless the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
+# update a database.
 require_working_swarm() {
   if has_started_restored_cluster && has_too_few_managers; then
     die 75 'the Swarm has lost its quorum again' \
@@ -138,6 +143,7 @@ count_other_managers() {
   echo "${reachable} ${#other_managers[@]}"
 }
 
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
@@ -173,10 +179,9 @@ require_no_other_recovery_in_swarm() {
   fi
 }
 
-# Prints which of the given servers is being used as the recovery host, or nothing. A recovery sets the label
-# plan.recovery on its host's Swarm node. But for a minute after "docker swarm init --force-new-cluster", the other
-# managers are demoted and cannot read labels. During that minute, the recovery host is recognized as the only server
-# that listens on the manager port.
+# Prints which of the given servers is already being used as a recovery host, or nothing. Normally, the label
+# plan.recovery on its Swarm node shows that. For a minute after "docker swarm init --force-new-cluster", though, the
+# other managers are demoted and cannot read labels. The recovery host is then recognized by its open manager port.
 find_active_recovery_host() {
   local stopped="$1"
   local state host address
@@ -190,6 +195,7 @@ find_active_recovery_host() {
   done
 }
 
+# Succeeds if a Swarm node has the in-progress label (plan.recovery) of a recovery on the given host.
 has_recovery_node_label() {
   local host="$1"
   local listing nodes
@@ -201,6 +207,7 @@ has_recovery_node_label() {
   is_true --arg name "${CLUSTER}-${host}" 'any(.[].Spec.Labels["plan.recovery"]; sub("-[^-]*-[^-]*$"; "") == $name)' <<<"${listing}"
 }
 
+# If the Control Plane's service is missing or only partly deployed, checks that a stack file can deploy it again.
 require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
@@ -248,13 +255,13 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
-  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
+  # If --force-new-cluster has failed, the Swarm's leader may be a host where another operator is running a recovery.
+  # Check for such a recovery, because this script would otherwise stop that host's Control Plane.
   if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
-# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
-# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
+# Kills the connections to the Swarm's manager port. Otherwise Docker would wait 8 s for the lost Swarm nodes to
+# disconnect. The surviving nodes reconnect. A failure is ignored: this only saves time, and some kernels cannot do it.
 close_manager_connections() {
   local docker_root="$1"
   local port
@@ -289,20 +296,20 @@ probe_overlay_networking() {
   fi
 }
 
-# Shuts down each Postgres on this host. After --force-new-cluster, Docker gives each container 10 s to stop. Without
-# etcd, Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and
-# lets Swarm's restart delay elapse during phases 2 to 4.
+# Shuts down each Postgres on this host cleanly, to avoid crash recovery. Otherwise Postgres is usually killed: after
+# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping the
+# containers early also lets Swarm's restart delay pass during phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   query_each_in_parallel "${containers}" stop_database_container
 }
 
-# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
-# container. The wait is short, because the other databases are down meanwhile.
-# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
-# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
-# and a primary that has written its shutdown checkpoint has no WAL to replay.
+# Stops Postgres, and then kills its container. If Postgres may still be running, the container is left for Docker to
+# stop. This waits only briefly, because the other databases are down meanwhile.
+# A fast shutdown can hang, so after 1 s this switches to immediate mode in two cases where that costs little:
+#   - A replica hangs while it looks up its lost primary. It will only replay WAL from its last restartpoint.
+#   - A primary hangs while it archives WAL. If it has written its shutdown checkpoint, it has no WAL to replay.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
@@ -317,8 +324,8 @@ stop_database_container() {
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # the container may have just exited
 }
 
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
@@ -336,7 +343,7 @@ get_advertise_address() {
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
-# Prints the address from which this machine reaches another.
+# Prints the local IP address that this machine uses to reach the given IP address.
 get_source_address() {
   local ip_address="$1"
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'

@@ -1,9 +1,9 @@
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
 # those on other hosts for up to 90 s.
 #
-# That command restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try
-# to reconnect only once a minute to a node that has left, but every second to one that has just stopped answering. So a
-# routing rule drops the announcement.
+# That command restarts Docker's network agent, which announces by gossip that it is leaving. After that announcement,
+# the other Swarm nodes try to reconnect only once a minute. Without it, they try every second. So these functions block
+# the announcement with a temporary routing rule.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
@@ -24,6 +24,7 @@ has_port_routing_rule_support() {
   ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
+# Removes the routing rule that mute_gossip has added, so that Docker's gossip reaches the other Swarm nodes again.
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
   # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
@@ -31,8 +32,8 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
-# earlier script that was killed may have left the rule behind.
+# Succeeds if the routing rule that drops Docker's gossip is in place. Asks the kernel even if this script has not added
+# the rule, because a killed script may have left it behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi

@@ -13,9 +13,9 @@ probe_own_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
-# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
-# only a warning, because most hosts have a registry.
+# Tags the Control Plane's image on this machine, so that its service can start without a registry. Such a service asks
+# for NAME:TAG, but Docker knows an image that Swarm has pulled only by its digest. A failure only causes a warning,
+# because most hosts have a registry.
 tag_own_image() {
   local image
   if image=$(retry_once probe_own_image); then
@@ -25,8 +25,8 @@ tag_own_image() {
   fi
 }
 
-# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
-# because the operator may have pulled that image for an upgrade.
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If NAME:TAG already points to another image, warns and leaves the
+# tag alone: the operator may have pulled that image for an upgrade.
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
@@ -48,8 +48,8 @@ tag_image() {
   fi
 }
 
-# Looks on this machine for the image that a stack file names, and prints a reference to it, or nothing. If the tag is
-# missing, this tries the digest of the Control Plane's last container, and the digest recorded in the backup.
+# Prints a name under which this machine has the given image, or nothing. If no local image has the tag, tries two
+# digests: the digest of the Control Plane's last container, and the digest that the backup has recorded.
 find_local_image() {
   local image="$1"
   local own recorded candidate
@@ -62,7 +62,7 @@ find_local_image() {
   done
 }
 
-# Succeeds if the running Docker starts a task without asking the registry.
+# Succeeds if the Docker daemon is configured to start Swarm tasks from local images, without contacting a registry.
 has_docker_image_pulls_disabled() {
   local pid
   [[ -r /run/docker.pid ]] && pid=$(</run/docker.pid) \
@@ -100,6 +100,8 @@ fetch_images() {
   done
 }
 
+# Pulls the Control Plane's image. If no registry has its digest, switches the service to a local image with the same
+# tag.
 fetch_own_image() {
   local image="$1"
   local advice

@@ -1,6 +1,6 @@
 # Exits unless this machine is in the recovery host's Swarm, or has a token to join it.
 # Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
-# join, this also reads the join token for the given role.
+# join, also reads the join token for the given role, manager or worker.
 assess_swarm_membership() {
   local role="$1"
   poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
@@ -18,9 +18,9 @@ assess_swarm_membership() {
   esac
 }
 
-# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
-# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
-# without the recovery host does not prove that this machine is in another Swarm.
+# Prints whether this machine is in the recovery host's Swarm: `member NODE_ID`, `foreign` (another Swarm), `none`, or
+# Docker's own state if that is unclear. Compares node IDs, because Swarm and etcd may use different addresses.
+# While Docker reconnects, its list of managers may lack the recovery host, so that alone never counts as `foreign`.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -41,9 +41,9 @@ probe_swarm_membership() {
   fi
 }
 
-# Succeeds if this machine is the only manager of its Swarm. That happens if someone has also run "docker swarm init
-# --force-new-cluster" here, which splits off a separate Swarm with the same certificates. Docker reports the number of
-# managers only if it has a leader.
+# Succeeds if this machine is the only manager of its Swarm. That happens after "docker swarm init --force-new-cluster"
+# on this machine, which splits off a separate Swarm with the same certificates. Fails while the Swarm has no leader,
+# because Docker then does not report the number of managers.
 is_only_manager() {
   is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
     <<<"${DOCKER_INFO}"
@@ -63,8 +63,8 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
-# Swarm may use another network or port than the script assumes.
+# The operator may paste Docker's whole join command. Its address then goes into SWARM_MANAGER, because the Swarm may
+# use a different network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -85,6 +85,7 @@ require_swarm_token() {
   SWARM_MANAGER="${BASH_REMATCH[3]}"
 }
 
+# If this machine will join or change its Swarm, adds that to the effects that the operator has to confirm.
 announce_swarm_membership() {
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     announce_planned_effect "${HOST}" "changes-swarm:${RECOVERY_HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
@@ -149,8 +150,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
-# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
+# Demotes this machine to a worker before it leaves the Swarm because of a new address. A manager that leaves without
+# being demoted still counts towards the quorum, and this machine may be a manager of the recovered Swarm.
 demote_own_swarm_manager() {
   local node state
   has_own_address_changed || return 0
@@ -169,7 +170,8 @@ probe_manager_role() {
   docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
 
-# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
+# Succeeds if the Control Plane's record of this host has an outdated Swarm node ID. Also succeeds if this machine has
+# yet to join the Swarm, because joining gives it a new ID.
 is_new_swarm_node() {
   local recorded
   recorded=$(get_registered_swarm_node_id "${HOST}") || abort
@@ -181,8 +183,8 @@ wait_to_become_manager() {
     "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
 }
 
-# Succeeds if this host's service is pinned to this Swarm node. Fails until the node is a manager, because only a
-# manager can read the service.
+# Succeeds if this host's service is pinned to this Swarm node. Always fails on a worker, because only a manager can
+# read the service.
 is_service_pinned_to_this_node() {
   local node
   has_swarm_object service "${SERVICE}" || return
@@ -190,6 +192,7 @@ is_service_pinned_to_this_node() {
   [[ "${node}" == "${SWARM_NODE}" ]]
 }
 
+# Constrains this host's Control Plane service to run on this machine's Swarm node.
 pin_service_here() {
   local node
   wait_to_become_manager
@@ -198,8 +201,9 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
-# their own, and their Swarm shows the recovery host as down.
+# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. A leader
+# alone would not prove that: the old managers may have elected their own leader, and then show the recovery host as
+# down.
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return

@@ -3,8 +3,8 @@ get_running_task() {
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Restarts the client hosts whose task predates the restore. Since Control Plane 0.8, a client host that kept running
-# through a restore receives no more work.
+# Restarts the Control Plane on each client host where it has been running since before the restore. Since Control Plane
+# 0.8, a client host that kept running through a restore receives no more work.
 restart_stale_clients() {
   local restored deployed host task created_at created
   if ! has_marker_file started; then return; fi
@@ -20,11 +20,11 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
-# host last. A server whose service still has a start guard (the bind mount that kept it from starting with old data) is
-# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
-# that joined as a new host, because that server has never seen the old cluster. It skips this host too if all other
-# servers are new, because then no server from the old cluster has rejoined.
+# Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. It selects:
+#   - Under every policy, each server that still has its start guard. Swarm cannot remove that mount without a restart.
+#   - Under all-at-once, every host that has not been restarted yet.
+#   - Under rolling, also this host, but only if a server of the old cluster has rejoined.
+# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
@@ -87,6 +87,7 @@ require_ready_swarm_node() {
   fi
 }
 
+# Prints the state of the Swarm task that replaces a service's old task, or `stopping` until there is a new task.
 probe_new_task() {
   local service="$1" old_task="$2"
   local task

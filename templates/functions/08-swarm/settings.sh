@@ -1,4 +1,5 @@
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm, because firewalls and routes depend on
+# them.
 
 # Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
@@ -10,9 +11,12 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
-# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
-# recovery saved before it left the old Swarm, and the running Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
+# later sources take precedence:
+#   1. this host's newest backup
+#   2. the backup that is being restored
+#   3. the settings that this recovery saved before leaving the old Swarm
+#   4. the running Docker
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -24,6 +28,7 @@ load_swarm_settings() {
   )
 }
 
+# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
 get_archived_swarm_settings() {
   local archive
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0

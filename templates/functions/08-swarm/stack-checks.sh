@@ -27,7 +27,8 @@ require_deployable_stack() {
   require_stack_image "${stack}"
 }
 
-# Exits if Docker rejects the stack file. Skipped before Docker 23, or if a file that it refers to is not installed yet.
+# Exits if Docker rejects the stack file. The check is skipped before Docker 23, which lacks "stack config". It is also
+# skipped while a file that the stack file refers to is missing.
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
@@ -42,8 +43,8 @@ require_valid_stack_syntax() {
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# Exits if the stack file uses an external secret, config or network that does not exist. Those are stored in the Swarm,
-# so a new Swarm lacks them.
+# Exits if the stack file uses an external secret, config or network that does not exist. Such objects are stored in the
+# Swarm itself, so a new Swarm lacks them.
 require_stack_external_resources() {
   local stack="$1"
   local objects kind name
@@ -57,8 +58,8 @@ require_stack_external_resources() {
   done <<<"${objects}"
 }
 
-# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm rejects a task
-# otherwise.
+# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm cannot start a task
+# whose mount source is missing.
 require_mount_sources() {
   local stack="$1"
   local paths path directories
@@ -88,8 +89,7 @@ require_stack_env_matches_inventory() {
   require_ports_match_inventory 'the stack file' "${environment}" ''
 
   # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
-  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be
-  # passwords.
+  # recovery sets that variable itself. The warning omits the values, which may be passwords.
   running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
@@ -99,6 +99,8 @@ require_stack_env_matches_inventory() {
   fi
 }
 
+# Checks that the Control Plane image in the stack file fits the backup's version, and is available here or in a
+# registry.
 require_stack_image() {
   local stack="$1"
   local image running tag local_image
@@ -128,11 +130,11 @@ require_stack_image() {
   fi
 }
 
-# Exits unless this machine still has the host name, if any, that the Control Plane's placement constraints require.
-# Without a Swarm leader, the constraints cannot be read, and checking after --force-new-cluster is too late, because
-# that takes the databases down. In that case, this exits if the last container had another host name and the stack file
-# also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host name may come
-# from "hostname:".
+# Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
+# Docker shows the constraints only while the Swarm has a leader. Checking after --force-new-cluster is too late,
+# because the databases are down by then. So without a leader, this exits only if both of these signs agree:
+#   - The last container had a different host name. That alone could come from "hostname:" in the stack file.
+#   - The stack file requires that former name. That alone could mean that the file is outdated.
 require_unchanged_host_name() {
   local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node

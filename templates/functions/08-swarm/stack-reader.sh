@@ -1,8 +1,9 @@
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
-# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". YAML that this
+# parser does not understand never blocks a recovery, because the checks object only to values that the parser has
+# found.
 
-# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
-# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+# Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
+# of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
 read_stack_file() {
   local file="$1"
   awk '
@@ -80,8 +81,8 @@ has_stack_variables() {
 
 # The functions below take the output of read_stack_file.
 
-# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
-# expression.
+# Prints each value of a parsed stack file whose path matches an extended regular expression. A path looks like
+# /services/host-1/image.
 get_stack_values() {
   local stack="$1" pattern="$2"
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
@@ -102,13 +103,13 @@ resolve_stack_paths() {
   done
 }
 
-# Prints the files without which "docker stack deploy" fails.
+# Prints the env files, secrets and configs that a stack file refers to. "docker stack deploy" needs them all.
 list_files_needed_by_stack() {
   local stack="$1"
   get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
 }
 
-# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+# Prints the paths on the host that this host's service mounts. Named volumes are left out.
 list_stack_mounts() {
   local stack="$1"
   {
@@ -134,7 +135,7 @@ list_stack_external_resources() {
     }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
 }
 
-# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+# Prints NAME=VALUE for the variables of this host's service. If a name appears twice, the later value applies.
 list_stack_environment() {
   local stack="$1"
   local paths path file

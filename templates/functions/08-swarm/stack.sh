@@ -26,8 +26,8 @@ find_stack_source() {
   done <<<"${backups}"
 }
 
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until flag_recovery_in_progress, so that
-# no Control Plane starts before its data is in place.
+# Creates a Swarm, and deploys the stack with every Control Plane scaled to 0. The Swarm node is left drained, so that
+# no Control Plane starts before its data is in place. flag_recovery_in_progress later activates the node.
 create_swarm() {
   local node_state listing node
   local -a options
@@ -103,6 +103,7 @@ get_service_node_constraints() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
+# Saves the Swarm node to which each service is pinned, so that later changes can be reported to the operator.
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
@@ -111,8 +112,8 @@ save_service_node_constraints() {
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
-# Prints a stack file in which each node.id constraint names the Swarm node to which its service is pinned now. `pins`
-# has a line of SERVICE NODE_ID for each service.
+# Prints a stack file with its node.id constraints and IP addresses brought up to date. The argument `pins` has the
+# current Swarm node of each service, as lines of SERVICE NODE_ID.
 get_corrected_stack() {
   local file="$1" pins="$2"
   PINS="${pins}" awk '
@@ -133,8 +134,9 @@ get_corrected_stack() {
     { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
-# Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
-# Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
+# Sets PINS to each service's current Swarm node. If the stack file is outdated, sets CORRECTED_STACK to a corrected
+# text. An outdated file pins services to replaced Swarm nodes, so deploying it would stop those servers and risk
+# quorum.
 assess_stack_file() {
   PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
@@ -177,10 +179,9 @@ warn_about_outdated_stack_file() {
   fi
 }
 
-# Prints a deploy command with "--resolve-image never", with which each service keeps the image that it is running. By
-# default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests, and
-# a substitute registry gives them other digests. Either way, the old hosts have no image of that name, and their
-# Control Planes stop.
+# Prints a deploy command with "--resolve-image never", so that each service keeps its current image. A plain deploy
+# looks up each image in the registry again. That removes the image's digest if no registry answers, and changes the
+# digest with a substitute registry. The hosts have no image of the resulting name, so their Control Planes would stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"
@@ -195,7 +196,7 @@ report_deploy_command() {
 }
 
 # Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
-# only if the stack file names the same image as at the last deploy, which the label com.docker.stack.image records.
+# only if the stack file names the same image as last time. The label com.docker.stack.image records that earlier name.
 report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next

@@ -1,5 +1,5 @@
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
-# Docker's defaults, one word per line.
+# Converts the settings of a Swarm to options for "docker swarm init", one word per line. Only cluster-wide
+# settings are included, and only if they differ from the default.
 def option($name; $default): values | select(. != $default) | $name, .;
 def duration: values | "\(. / 1e6 | floor)ms";
 

@@ -1,6 +1,6 @@
 # Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
-# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
-# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
+# one-member etcd applies the write-ahead log to a copy of the data. This function then appends a SHA-256 to the
+# resulting database file, which makes it a snapshot. That is much faster than "etcdctl snapshot save".
 snapshot_local_etcd_data() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -18,8 +18,8 @@ snapshot_local_etcd_data() {
   run rm -rf -- "${copy:?}"
 }
 
-# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
-# sends itself SIGTERM again, so status 143 also means success.
+# Stops the temporary etcd cleanly, so that it flushes every change to the database file. Status 143 also means success,
+# because etcd ends a clean shutdown by sending itself SIGTERM.
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
@@ -44,8 +44,8 @@ append_checksum() {
     && flush_to_disk "${file}"
 }
 
-# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
-# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
+# Copies etcd/, and retries if the data changed during the copy. etcd need not be stopped for this: without a leader, it
+# writes only when it restarts. Sets COPIED_DIGEST to the digest of the copied data.
 copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
@@ -61,9 +61,9 @@ copy_leaderless_etcd_data() {
     "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
 }
 
-# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
-# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
-# Any other failure ends the script.
+# Prepares another attempt after the temporary etcd has failed to start. After a power cut, etcd's database file can be
+# older than its newest Raft snapshot, which etcd refuses. This renames that snapshot in the copied data, so that etcd
+# replays its write-ahead log instead. Any other kind of failure ends the script.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -77,8 +77,8 @@ skip_newest_raft_snapshot() {
   run mv -- "${newest}" "${newest}.aside"
 }
 
-# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
-# for the voting members, so this reads the Control Plane's host records from the temporary etcd.
+# Exits if the Control Plane's host records in the temporary etcd include a server that the inventory lacks. The
+# preflight checks cannot find such a server while this host's etcd is down.
 require_etcd_servers_in_inventory() {
   local root keys key host mode
   root=$(get_etcd_key_prefix)
@@ -93,9 +93,9 @@ require_etcd_servers_in_inventory() {
   done
 }
 
-# Exits if etcd has raised a CORRUPT alarm about this host's data. This must be checked before the restore, which
-# changes the member ID that an alarm names, and before phase 3 disarms all alarms. An alarm that names no member
-# applies to every server equally, so the operator may override it with --from.
+# Exits if etcd has raised a CORRUPT alarm about this host's data. The check must come before the restore, which changes
+# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID casts doubt on
+# every server equally, so the operator may override it with --from.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then

@@ -12,14 +12,14 @@ prepare_snapshot() {
     revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
     if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_of_unusable_data "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
-  # The restore plan has both steps if check.sh could not tell whether this host's data or the backup is newer. Use the
-  # one with the higher revision.
+  # Use the backup if its revision is higher. The restore plan includes both this host's data and a backup when check.sh
+  # could not tell which is newer.
   if is_planned take-backup && ((BACKUP_REVISION > revision)); then
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
-  # the same script need not verify the checksum again.
+  # Let a restore in this script skip the checksum if it has just been computed. That is the case for a snapshot of this
+  # host's data, and for a snapshot from an archive.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
@@ -41,6 +41,7 @@ prepare_snapshot() {
 
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
+# Prints the revision, creation time and path of each local backup that the restore plan lists.
 list_backups_in_plan() {
   jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
 }
@@ -54,9 +55,9 @@ die_of_unusable_data() {
   die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
 }
 
-# Refuses a restored backup that contains a CORRUPT alarm about the member from which it was taken. Only a running etcd
-# can list the alarms, so phase 3 makes this check. A bare snapshot, or an archive of an earlier release, does not say
-# which member that was, so any such alarm counts.
+# Refuses a restored backup if etcd had raised a CORRUPT alarm about the member that was backed up. The check waits
+# until phase 3, because only a running etcd can list alarms. Bare snapshots and archives of earlier releases do not
+# record their member, so for them every CORRUPT alarm counts.
 require_restored_backup_not_corrupt() {
   local alarms="$1"
   local source member=''

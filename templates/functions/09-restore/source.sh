@@ -1,13 +1,14 @@
 # Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
 # ports, and the service that the inventory describes. These checks do not depend on quorum being lost, so a healthy
-# cluster passes them too. `directory` has the credentials: it is the data directory or an extracted backup.
+# cluster passes them too. The credentials are read from the argument `directory`, which is the data directory or an
+# extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  # Phase 3 signs a certificate for a new address.
+  # A new address need not be in the certificate yet, because phase 3 signs a new certificate for it.
   if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
   require_valid_api_certificates
   require_movable_etcd_data
@@ -26,7 +27,7 @@ require_installed_version_of_backup() {
 
 # Exits unless there is data or a backup to restore, it matches any checksum in the inventory, and a second attempt
 # restores the same data as the first.
-# The arguments are what the inventory says to restore. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+# The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
 #   restored   nothing, because phase 2 has already put a snapshot in place
@@ -56,8 +57,8 @@ select_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Exits instead of suggesting a backup if another server's etcd is running: that server has newer data, and may already
-# have been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
+# Exits if another server's etcd is running, so that the operator is not told to restore a backup here. That server has
+# newer data, and may already have been recovered. Without certificates, this machine can only test for open peer ports.
 require_no_running_server() {
   local host listening
   local -a peer_urls=()
@@ -83,6 +84,7 @@ has_earlier_restored_cluster() {
   return 1
 }
 
+# Exits if --from names different data than phase 2 has already restored.
 require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
@@ -115,8 +117,8 @@ require_checksum() {
   fi
 }
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
-# credentials also come from the archive, because those are certain to match its snapshot.
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. If the backup is an archive of this host, its
+# credentials are used too, because they are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
   local summary backup_host backup_ca own_ca
@@ -150,8 +152,9 @@ die_of_backup_ca_mismatch() {
 }
 
 # Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
-# and no server that answers has a higher revision. Without --from, a local backup with a higher revision stops it too.
-# Sets LOCAL_BACKUPS. If this host's etcd is not running, sets FILE_REVISION to the revision of its database file.
+# and no server that answers has a higher revision. Without --from, it also exits if a local backup has a higher
+# revision. Sets LOCAL_BACKUPS. If this host's etcd is not running, sets FILE_REVISION to the revision of its database
+# file.
 require_usable_restore_source() {
   local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
@@ -170,7 +173,8 @@ require_usable_restore_source() {
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_local_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
-    # If the revision to restore is still unknown, phase 1 makes the comparisons before anything is stopped.
+    # The revision to restore may still be unknown. Phase 1 then compares it with the other servers and the backups,
+    # before anything is stopped.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
       if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_of_backup; fi
@@ -187,7 +191,7 @@ get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
 }
 
-# Succeeds if --from names this host's etcd directory, with which the operator chooses that data over any backup.
+# Succeeds if --from names this host's etcd directory. That is how the operator chooses this host's data over a backup.
 is_own_data_requested() {
   local path
   if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -195,7 +199,7 @@ is_own_data_requested() {
   [[ "${path}" == "${DATA_DIR}/etcd" ]]
 }
 
-# Like list_backups, but highest revision first. Dates can mislead: an old snapshot gets a new one when it is copied.
+# Like list_backups, but highest revision first. Dates can mislead, because copying an old snapshot renews its date.
 list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
 
 # Exits because this host's etcd data cannot be used, and lists what could be restored instead.
@@ -216,8 +220,8 @@ require_room_to_restore() {
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
-# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
-# backup is out of date. If it is the bundle, that member may still be running.
+# Exits if the backup has a voting member that the inventory lacks, unless the operator has fenced that member. The
+# inventory may be out of date, in which case the member could still be running.
 require_backup_voters_fenced() {
   local voter
   for voter in ${BACKUP_VOTERS}; do
@@ -239,8 +243,8 @@ require_local_data() {
   require_free_space etcd 3 # a copy, the snapshot and the restored data
 }
 
-# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
-# another cluster.
+# Prints the revision of etcd's database file on this host. Prints nothing if the file is in use or damaged, or belongs
+# to another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
   if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi

@@ -1,12 +1,13 @@
-# Computes how many more host failures a database, etcd or the orchestrator can take, given the hosts that are $down and
-# the $voters. Adds two fields to the input: readOnly, the smallest set of failures that stops all writes, and
-# lastCopy, the smallest set that destroys the last copy of the data.
-# A database is read-only once none of its nodes has a primary. Without etcd, a node with a single instance keeps
-# accepting writes, but a node with replicas does not. So writes stop after the loss of either every instance, or etcd's
-# quorum together with the instances of all single-instance nodes.
+# Computes how many more host failures a database, etcd or the Swarm can survive. $down lists the hosts that
+# have already failed, and $voters the voting members. Adds two fields to the input:
+#   readOnly   the smallest set of failures that stops all writes
+#   lastCopy   the smallest set of failures that destroys the last copy of the data
+# A database stops accepting writes in two cases. Either it loses every instance, or etcd loses quorum and
+# every node without replicas is lost too. (Without etcd, only nodes without replicas accept writes.)
 include "natural-order";
 
-# Describes the failure of all of $hosts, plus any $more of the hosts in $among, as a count and in words.
+# Describes a set of failed hosts, as a count and in words. The set has every host in $hosts, and a number
+# ($more) of further hosts from the list $among.
 def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
   count: (($hosts | length) + $more),
   words: ([($hosts | select(length > 0) | join(", ")),

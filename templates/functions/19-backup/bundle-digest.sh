@@ -1,8 +1,8 @@
-# Identifies the bundle that a script in before/ belongs to, also if the script is the copy that the timers run.
+# Tells which bundle the backup and monitoring scripts came from. This also works for the copies that the timers run.
 
 # Prints the bundle's digest, which is the SHA-256 of its SHA256SUMS. Every host's archive has the same SHA256SUMS, and
-# the review ends with the same digest. Fails unless SHA256SUMS lists the backup, rehearsal and monitoring scripts with
-# their present checksums, because scripts that were edited, or only partly replaced, belong to no bundle.
+# the review ends with the same digest. Fails if the backup, rehearsal or monitoring script does not match SHA256SUMS,
+# because an edited or partly replaced set of scripts belongs to no bundle.
 get_bundle_digest() {
   local bundle="${SELF%/*}/.."
   local checksums line

@@ -1,8 +1,8 @@
-# Encrypts backups, and copies them off the host. Hosts have no private key, so the local archive stays unencrypted for
-# restores and rehearsals.
+# Encrypts backups, and copies them off the host. The local archive stays unencrypted: restores and rehearsals have to
+# read it, and hosts have no private key.
 
-# Encrypts BACKUP_FILE to the given age recipients, and sets ENCRYPTED_FILE to the result. The new file replaces the
-# previous one in snapshots/encrypted.
+# Encrypts BACKUP_FILE to the given age recipients, and sets ENCRYPTED_FILE to the result. Only the newest encrypted
+# file is kept, in snapshots/encrypted.
 encrypt_backup() {
   local directory="${BACKUP_FILE%/*}/encrypted" draft="${STAGING_DIR}/archive.tar.age" flusher
   require_valid_recipients "$@"
@@ -32,7 +32,7 @@ require_valid_recipients() {
   fi
 }
 
-# Copies the new backup to each configured target. If one copy fails, the other is still attempted.
+# Copies the new backup to the rsync target and the rclone target, where configured. Tries both, even if one fails.
 copy_off_host() {
   local rsync_target="$1" rclone_target="$2" proxy="$3"
   local file="${ENCRYPTED_FILE:-${BACKUP_FILE}}" encrypted="${ENCRYPTED_FILE:+yes}" now
@@ -69,6 +69,7 @@ try_off_host_copy() {
   fi
 }
 
+# After a failed off-host copy, says which credentials were used, and how to test the SSH login.
 explain_failed_copy() {
   local program="$1" target="$2"
   local login server
@@ -97,8 +98,8 @@ try_transfer() {
   return "${status}"
 }
 
-# Copies a file with rsync. Some network shares impose their own file mode and refuse chmod, which rsync reports as a
-# partial transfer. Such a copy counts as a success if a second run of rsync finds that its checksum matches.
+# Copies a file with rsync. Some network shares refuse chmod, and rsync then reports a partial transfer although the
+# content is complete. So after a partial transfer, this compares checksums, and succeeds if they match.
 copy_with_rsync() {
   local file="$1" directory="$2"
   local differing status=0 partial=23
@@ -114,8 +115,8 @@ call_rsync() {
   with_timeout "${DEADLINE_TRANSFER}" rsync --no-motd --timeout "$((600 * ${WAIT_FACTOR:-1}))" --rsh 'ssh -oBatchMode=yes' "$@"
 }
 
-# Copies a file with rclone. The credentials for a bucket may only allow writing objects, so the first attempt to upload
-# does not list, read or create anything else. The server still verifies the checksum. The settings are environment
+# Copies a file with rclone. The credentials for a bucket may be write-only, so the first attempt only uploads, and
+# skips rclone's usual checks of the bucket. The server still verifies the checksum. The settings are environment
 # variables, because old releases of rclone ignore unknown variables but reject unknown flags.
 copy_with_rclone() {
   local proxy="$1" file="$2" directory="$3"
@@ -129,8 +130,8 @@ copy_with_rclone() {
   call_rclone "${DEADLINE_TRANSFER}" "${proxy}" copy -- "${file}" "${directory}"
 }
 
-# Downloads the off-host copy of BACKUP_FILE, and compares it with the file that was sent. The suffix is .age if the
-# copy is encrypted, and otherwise empty.
+# Downloads the off-host copy of BACKUP_FILE, and compares it with the file that was sent. The argument `suffix` is .age
+# for an encrypted copy, and otherwise empty.
 verify_off_host_copy() {
   local program="$1" target="$2" proxy="$3" suffix="$4"
   local name="${BACKUP_FILE##*/}${suffix}" sent="${BACKUP_FILE}" fetched="${RUN_DIR}/copy"
@@ -152,10 +153,9 @@ verify_off_host_copy() {
   fi
 }
 
-# Succeeds if this file was uploaded, and reading it back has just failed for lack of permission. This checks the
-# output, because neither rclone nor rrsync has a distinct exit status for a denial. The patterns match only their error
-# messages, because the output can also contain the server's login banner, or a path that has a word such as Forbidden
-# in it.
+# Succeeds if the backup target has accepted the file, but has just refused to let this host read it back. Neither
+# rclone nor rrsync has an exit status for such a refusal, so this searches their output. The patterns are narrow,
+# because a login banner or a path could also contain a word such as Forbidden.
 is_write_only_target() {
   local program="$1" name="$2"
   local denial='rrsync( error)?: reading from write-only server'

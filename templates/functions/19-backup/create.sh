@@ -1,7 +1,7 @@
 # Writes backups. An archive is built in snapshots/.partial, and gets its final name once it is verified and on disk.
 
-# Exits unless this host's etcd member has a leader. Without a leader, etcd accepts no login. Also points etcdctl at
-# that member.
+# Exits unless this host's etcd member has a leader. A backup needs a login, which etcd accepts only with a leader. Also
+# points etcdctl at this host's member.
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
@@ -34,27 +34,27 @@ require_backup_space() {
   fi
 }
 
-# If the directory is not listed, findmnt exits with 1. It then prints an error only if /etc/fstab is missing or has a
-# line that cannot be parsed, and both of those also count as "not listed".
+# Succeeds if /etc/fstab lists the directory as a mount point. A missing or malformed fstab counts as "not listed".
 is_listed_in_fstab() {
   local directory="$1"
   is_successful '^1 ($|.*(no such file|parse error))' findmnt --fstab --mountpoint "${directory}"
 }
 
 # Exits unless the disk has room for another backup.
-# The leftovers of an interrupted backup may be what fills the disk. If there are any, create_backup removes them first,
-# and checks the space then.
+# The check is postponed if an interrupted backup has left files behind, because those may be what fills the disk.
+# create_backup removes them, and then checks the space.
 require_room_for_backup() {
   require_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
 }
 
+# Exits if the file system for backups does not respond.
 require_backup_disk() {
   require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
 
 # Exits unless this is the only backup or rehearsal that is running here. Takes a lock that keeps others from starting.
-# On a host's very first backup, the directory to lock does not exist yet.
+# A host's very first backup takes the lock later, because the directory to lock does not exist yet.
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
   exec {BACKUP_LOCK_FD}<plan-recovery
@@ -63,8 +63,8 @@ lock_backups() {
   fi
 }
 
-# Releases the lock that all scripts share, and keeps only the backup lock, so that a recovery can start while a backup
-# is running. A network share or a transfer can hang at any moment, and must not block a recovery.
+# Lets a recovery start while this backup is running, because a backup can hang on a network share or a transfer.
+# Releases the lock that all scripts share, and keeps only the lock against other backups.
 release_lock_for_recovery() {
   lock_backups
   flock --unlock "${LOCK_FD}"
@@ -74,9 +74,8 @@ remove_partial_backup() {
   if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
 }
 
-# Saves a verified archive that includes the given files, and sets BACKUP_FILE. Files that cannot be found are listed in
-# MISSING instead of stopping the backup, because an incomplete backup is better than none. A second call replaces the
-# archive of the first.
+# Saves a verified archive that includes the given files, and sets BACKUP_FILE. A missing file is only noted in MISSING,
+# because an incomplete backup is better than none. Calling this function again in the same run overwrites the archive.
 create_backup() {
   local dial_seconds trailer_check member
   release_lock_for_recovery
@@ -89,7 +88,7 @@ create_backup() {
   collect_configuration "${SCRATCH}/contents" "$@"
 
   dial_seconds=$(add_time_for_name_lookup "${DEADLINE_ETCD}")
-  # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
+  # Keep the dial timeout short. It also limits etcdctl's login, which would otherwise hang if quorum were lost now.
   # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
   run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "$((dial_seconds * WAIT_FACTOR))s" \
     --command-timeout "$((DEADLINE_TRANSFER * WAIT_FACTOR))s" snapshot save "${STAGING_DIR}/snapshot.db"
@@ -111,7 +110,7 @@ create_backup() {
   info "Saved: ${BACKUP_FILE}"
 }
 
-# The snapshot of a corrupt member has valid checksums, so only etcd's alarm shows that its data is wrong.
+# Refuses to back up an etcd member that may be corrupt. Only etcd's alarm shows that: the checksums are still valid.
 require_member_not_corrupt() {
   local member="$1"
   local alarms
@@ -122,7 +121,8 @@ require_member_not_corrupt() {
   fi
 }
 
-# Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
+# Waits for the background job that verifies the snapshot, and succeeds if the checksum was valid. The job exits with 3
+# for a wrong checksum.
 has_checksum_job_passed() {
   local job="$1"
   wait "${job}" && return 0
@@ -156,9 +156,9 @@ collect_configuration() {
   fi
 }
 
-# Prints the version and settings of the running Control Plane as JSON. They may differ from the inventory. A restore
-# needs the settings, so the backup is incomplete without them. A missing version is only a warning, because a restore
-# uses the versions only for checks and advice.
+# Prints the version and settings of the running Control Plane as JSON. They may differ from the inventory. If the
+# settings cannot be read, the backup counts as incomplete, because a restore needs them. An unreadable version only
+# causes a warning, because a restore uses versions just for checks and advice.
 describe_control_plane() {
   local version tls_files etcd_version
   if ! version=$(get_api_version "${API_URL}"); then

@@ -10,10 +10,10 @@ report_failure_impact() {
   jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
 }
 
-# Prints one JSON object each for etcd, the orchestrator and every database, which describes its fault tolerance.
-# Besides kind and name, it has readOnly and lastCopy (the fewest host failures that stop writes or destroy the last
-# copy, as a count and in words), offHost (whether there is an off-host backup: yes, no or unknown), and the age of the
-# newest backup.
+# Prints the fault tolerance of etcd, the orchestrator and each database, as one JSON object each, with these fields:
+#   kind, name           what the object describes
+#   readOnly, lastCopy   the fewest host failures that stop writes, and that destroy the last copy of the data
+#   offHost, age         whether there is an off-host backup (yes, no or unknown), and the newest backup's age
 list_failure_impact() {
   local hosts down voters key
   if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
@@ -30,13 +30,14 @@ list_failure_impact() {
   done
 }
 
+# Reads the JSON for etcd, the Swarm or a database, and adds how many more host failures it can survive.
 assess_tolerable_failures() {
   local down="$1" voters="$2"
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
-# Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. Its age is the time since this host
-# last copied a backup to an off-host target.
+# Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. The field `age` is the time since
+# this host last copied a backup to an off-host target.
 describe_quorum_backup_status() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'
@@ -65,9 +66,10 @@ describe_database() {
     age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
 }
 
-# Looks for a pgBackRest repository that would survive the loss of the database's hosts, and prints "yes NODE NUMBER" if
-# there is one. Prefers the repository of a node on this host. Otherwise prints "no", or "unknown" if this host cannot
-# see which file system a repository is on.
+# Looks for a pgBackRest repository that would survive the loss of the database's hosts. Prints one of:
+#   yes NODE NUMBER   the database node and the number of such a repository, preferably for a node on this host
+#   unknown           this host cannot see which file system a repository is on
+#   no                there is no such repository
 find_off_host_repository() {
   local entry="$1"
   local repositories hosts node number is_local place server result='no' has_seen_path=''
@@ -93,6 +95,7 @@ find_off_host_repository() {
   echo "${result}"
 }
 
+# Succeeds if an address is localhost, or belongs to one of the given hosts.
 is_address_of_hosts() {
   local address="$1" hosts="$2"
   local host

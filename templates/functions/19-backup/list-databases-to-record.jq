@@ -1,5 +1,5 @@
-# Reads the API's list of databases, and prints the multi-node databases whose replication sets and sequences $host
-# saves during a backup. A database that is being changed or restored is skipped.
+# Prints the multi-node databases for which $host saves the replication metadata during a backup. The input is
+# the list of databases from the API. A database that is being changed or restored is skipped.
 ($servers / " ") as $servers
 | .[] | select(.state | IN("available", "degraded")) | select(IN(.id; $restoring / "," | .[]) | not)
 | .id as $id | [.instances[]?] | select(map(.node_name) | unique | length > 1)

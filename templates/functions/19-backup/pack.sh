@@ -13,8 +13,8 @@ pack_archive() {
   fi
 }
 
-# Runs tar --create or --compare on a backup archive. The members are the manifest in the directory, the configuration
-# files that the manifest lists, and any files in STAGING_DIR that further arguments name.
+# Runs tar --create or --compare on a backup archive. The archive consists of the manifest, the configuration files that
+# the manifest lists, and any further arguments, which name files in STAGING_DIR.
 run_tar_on_backup() {
   local operation="$1" archive="$2" directory="$3"
   local listing
@@ -22,7 +22,7 @@ run_tar_on_backup() {
   listing=$(jq -r '.files | del(."snapshot.db") | keys[]' "${directory}/manifest.json") || return
   mapfile -t names <<<"${listing}"
   if (($# > 3)); then names+=(-C "${STAGING_DIR}" "${@:4}"); fi
-  # The ustar format cannot hold a file of 8 GiB.
+  # Use the GNU format, because the ustar format cannot hold a file of 8 GiB or more.
   tar "${operation}" --format gnu --blocking-factor 160 --no-unquote --file "${archive}" \
     -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
 }
@@ -38,9 +38,9 @@ write_archive_head() {
   [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
 } 2>/dev/null
 
-# Turns the snapshot file into the tar archive by inserting the archive's first part in front of it, so that the
-# snapshot is not written a second time. ext4 and XFS can insert whole blocks at the start of a file. On other file
-# systems this function fails, and leaves the snapshot as it is.
+# Turns the snapshot file into the tar archive in place, to avoid writing the large snapshot a second time. The
+# archive's other files are inserted in front of the snapshot. ext4 and XFS can insert whole blocks at the start of a
+# file. On other file systems this function fails, and leaves the snapshot as it is.
 convert_snapshot_to_archive() {
   local directory="$1"
   local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size

@@ -1,8 +1,8 @@
 # Checks, as part of the rehearsal, that a lost database node could be rebuilt as a copy of another node. A problem only
 # causes a warning, because the Control Plane can be recovered regardless.
 
-# Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and MAYBE_UNREBUILDABLE to those in
-# which that is uncertain. Saves the number of problems in each database for watch.sh.
+# Checks for each database whether a lost node could be rebuilt. Sets UNREBUILDABLE to the databases that fail the
+# check, and MAYBE_UNREBUILDABLE to the uncertain cases. Saves the number of problems in each database for watch.sh.
 check_nodes_can_be_rebuilt() {
   local key database result needs figures=''
   UNREBUILDABLE='' MAYBE_UNREBUILDABLE=''
@@ -34,8 +34,8 @@ check_nodes_can_be_rebuilt() {
   printf '%s' "${figures}" | run write_file plan-recovery/obstacles
 }
 
-# Prints the problems that could prevent rebuilding any one node of a database from the others (see
-# get_node_copy_blockers), or fails.
+# Prints the problems that could prevent copying a lost node of a database from the remaining nodes. Fails if the
+# database cannot be examined. get_node_copy_blockers describes the output.
 get_node_rebuild_blockers() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors
@@ -48,7 +48,7 @@ get_node_rebuild_blockers() {
 }
 
 # Warns if spock.failover_slots_database is not set, because a failover may then skip a primary's last commits. The
-# Control Plane does not set this parameter. Changing it needs a restart of Postgres, which is best done before an
+# Control Plane does not set this parameter. Setting it needs a restart of Postgres, so it is best done before an
 # incident. The parameter matters only for a node that has both replicas and subscribers.
 warn_of_unsafe_failover() {
   local database="$1" database_file="$2"

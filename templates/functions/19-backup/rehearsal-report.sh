@@ -1,5 +1,5 @@
-# Writes plan-recovery/rehearsal-report.txt, a dated report of the last rehearsal that an auditor can be given. The
-# report is only for people: watch.sh reads plan-recovery/rehearsal instead.
+# Writes plan-recovery/rehearsal-report.txt, a dated report of the last rehearsal, for auditors. The report is only for
+# people: watch.sh reads plan-recovery/rehearsal instead.
 
 # Sets the variables that the report is made from. The checks fill in the rest as they run.
 initialize_rehearsal_report() {
@@ -8,8 +8,8 @@ initialize_rehearsal_report() {
   REHEARSAL_BUNDLE=$(get_bundle_digest) || REHEARSAL_BUNDLE='unknown: could not match the scripts with SHA256SUMS'
 }
 
-# Replaces the previous report with one that says UNFINISHED. That report stays if this script is killed, or the host
-# loses power, before the exit hook has run.
+# Replaces the previous report with a report that says UNFINISHED. If this script is killed or the host loses power,
+# nobody can then mistake an earlier result for the current result.
 begin_rehearsal_report() { write_rehearsal_report UNFINISHED ''; }
 
 # Writes the final report. The rehearsal counts as passed only if the script has also ended without an error.
@@ -32,7 +32,8 @@ write_rehearsal_report() {
   format_rehearsal_report "${result}" "${ended}" "${errors}" | run write_file plan-recovery/rehearsal-report.txt
 }
 
-# Each check calls one of these two once it knows its outcome, so the report never claims a check that has not run.
+# These two functions add a line to the report, under "Checked" or "Not checked". A check calls them only once it knows
+# its outcome, so that the report never lists a check that has not run.
 add_completed_check() { REHEARSAL_CHECKED+=("$1"); }
 
 add_omitted_check() { REHEARSAL_NOT_CHECKED+=("$1"); }

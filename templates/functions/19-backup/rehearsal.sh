@@ -2,7 +2,8 @@
 # the running cluster.
 
 # Exits unless no other backup or rehearsal is running here.
-# From here on, any failure is recorded, because watch.sh and the report would otherwise keep showing the last success.
+# Also makes sure that any later failure is recorded. Otherwise watch.sh and the report would keep showing the last
+# success.
 begin_rehearsal() {
   lock_backups
   RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
@@ -92,8 +93,8 @@ verify_backup_is_recoverable() {
   add_completed_check 'The backup matches its checksums, and has the credentials and configuration that a new machine needs.'
 }
 
-# Runs verify_off_host_copy, and adds its outcome to the report. That function only warns if the target does not let this
-# host read, and has then fetched no file.
+# Verifies the off-host copy of the backup, and adds the outcome to the report. A write-only target returns no file, so
+# the report then lists the copy as not checked.
 rehearse_off_host_copy() {
   local program="$1" target="$2" proxy="$3" suffix="$4"
   local form='not encrypted'
@@ -111,8 +112,8 @@ rehearse_decryption() {
   add_completed_check "The operator's private key decrypts the encrypted backup."
 }
 
-# Runs check_nodes_can_be_rebuilt, and adds its outcome to the report. A database that could not be rebuilt does not fail
-# the rehearsal, so the report has to name it.
+# Runs check_nodes_can_be_rebuilt, and adds its outcome to the report. The report names each database with a problem,
+# because the rehearsal as a whole still passes.
 rehearse_node_rebuilds() {
   check_nodes_can_be_rebuilt
   if [[ -n "${UNREBUILDABLE}" ]]; then
@@ -165,9 +166,9 @@ compare_restore_with_live_cluster() {
   add_completed_check 'The restored etcd has every host and database that the API lists.'
 }
 
-# Checks that the backup is recent, and prints the result of the rehearsal. A recovery raises etcd's revision by
-# `revision_bump`, so a backup that is at least that far behind the cluster was probably taken before the last recovery.
-# `token_window` is the number of seconds that phase 3 waits for old etcd auth tokens to expire.
+# Checks that the backup is recent, and prints the result of the rehearsal. The numeric arguments are:
+#   token_window    the seconds that phase 3 waits for old etcd auth tokens to expire
+#   revision_bump   how far a recovery raises etcd's revision. A backup so far behind probably predates a recovery
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))

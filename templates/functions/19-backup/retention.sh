@@ -1,7 +1,9 @@
-# Removes each backup that is not among the newest `keep` and is also more than `hours` old. With only the count, a few
-# manual backups would displace the older ones. With only the age, a wrong clock could delete every backup. The oldest
-# backups are also removed once all of them use more than `share` percent of their disk. The newest backup and the
-# newest complete backup always stay, and so does every file that these scripts did not name.
+# Removes old backups. A backup is removed in either of two cases:
+#   - It is not among the newest `keep` backups, and is also more than `hours` hours old. Both must hold, because a few
+#     manual backups could displace the older backups, and a wrong clock could make every backup look old.
+#   - Together with the newer backups, it takes more than `share` percent of the disk.
+# The newest backup and the newest complete backup always stay. So does any file with a name that these scripts do not
+# use.
 prune_backups() {
   local keep="$1" hours="$2" share="$3"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0
@@ -31,8 +33,8 @@ prune_backups() {
   run rm -f -- "${directory}"2???????T??????Z.db.part # left by an interrupted backup of an earlier release
 }
 
-# Compares the time in a backup's name with a time in UTC, given as YYYYMMDDHHMMSS. Unlike the modification time, the
-# name survives a move to another disk.
+# Succeeds if the time in a backup's name is before `cutoff`, a UTC time as YYYYMMDDHHMMSS. The modification time is not
+# used, because it can change when the file moves to another disk.
 is_backup_older_than() {
   local file="$1" cutoff="$2"
   [[ "${file}" =~ ([0-9]{8})T([0-9]{6})Z(-[0-9]+\.tar|\.db)$ ]] && ((10#${BASH_REMATCH[1]}${BASH_REMATCH[2]} < cutoff))
@@ -45,8 +47,8 @@ is_log_large() {
   ((size > 4 * 1024 * 1024))
 }
 
-# Removes old backup and rehearsal lines from the log, to which hourly backups add 30 MB a year. The last 1000 lines and
-# all lines of recoveries stay. The untrimmed log is kept as log.1.
+# Removes old backup and rehearsal lines from the log, which would otherwise grow by 30 MB a year. The last 1000 lines
+# and all lines of recoveries stay. The untrimmed log is kept as log.1.
 trim_log() {
   local lines
   lines=$(wc -l <"${LOG_FILE}")

@@ -1,9 +1,9 @@
 # Saves each database node's replication metadata, such as its replication sets and sequences, to etcd. A node that is
 # rebuilt after a loss can then be given the same configuration.
 
-# Starts saving each database's replication sets and sequences to etcd in the background, and waits at most 15 s. A slow
-# database must not delay the off-host copy of the archive that has just been written. Metadata that reaches etcd after
-# those 15 s is included in the next backup.
+# Starts saving each database's replication sets and sequences to etcd in the background. Waits at most 15 s, so that a
+# slow database cannot delay copying the new backup off the host. Anything that is saved later goes into the next
+# backup.
 start_saving_node_metadata() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" save_metadata_of_databases &
@@ -17,7 +17,7 @@ has_node_metadata_changed() { [[ -e "${SCRATCH}/databases/all/changed-metadata" 
 
 # Takes the backup again, to include database metadata (replication sets and sequences) that has just changed in etcd.
 # If that fails, the first archive is still valid, and is kept.
-# The backup runs as a background job, because inside an `if` condition bash would not stop at the first error.
+# The backup runs as a background job, because bash would ignore `set -e` if the backup ran inside the `if` condition.
 repeat_backup() {
   {
     create_backup "$@"
@@ -50,8 +50,8 @@ save_metadata_of_databases() {
   done
 }
 
-# Prints the multi-node databases whose metadata this server saves during a backup: those with an instance here. The
-# first server also takes the databases that run only on client hosts.
+# Prints the databases for which this server saves the replication metadata during a backup. Each server handles the
+# multi-node databases that have an instance on it. The first server also handles those that run only on client hosts.
 list_databases_to_record() {
   local databases restoring
   databases=$(get_databases) || return

@@ -2,8 +2,9 @@
 # which the scripts are installed.
 
 # Exits unless one of /usr/local/lib, /opt and /var/lib is writable.
-# Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only. A
-# hardened host may mount a directory with noexec, which would stop the bundled tools.
+# Prints the directory in which to install the scripts. There are several candidates, because /usr is read-only on an
+# immutable operating system. A hardened host may also mount a directory with noexec, where the bundled tools cannot
+# run.
 get_install_directory() {
   local name="$1"
   local parent existing
@@ -63,8 +64,8 @@ install_timer_scripts() {
   run rm -f -- "${directory}/before/"{snapshot,rehearse}"-on-${HOST}.sh"
 }
 
-# Writes the script that the timers run. It does its own retries, because older releases of systemd cannot restart a
-# oneshot service.
+# Writes the script that the timers run. That script retries a failed backup itself, because older releases of systemd
+# cannot restart a oneshot service.
 write_job_runner() {
   local path="$1"
   run write_file "${path}" <<'END'
@@ -88,7 +89,8 @@ exit "${status}"
 END
 }
 
-# Writes standard input to a unit file. The "install" of uutils cannot replace a file with the contents of a pipe.
+# Writes standard input to a unit file. It goes through a temporary file, because the "install" command of uutils (Rust
+# coreutils) cannot replace a file from a pipe.
 write_systemd_unit() {
   local unit="$1"
   cat >"${SCRATCH}/unit"
@@ -137,7 +139,7 @@ WantedBy=timers.target
 END
 }
 
-# Takes the first backup with the installed copy of the script, which also verifies that this copy finds its tools.
+# Takes the first backup. It runs the installed copy of backup.sh, to prove that the copy can find its tools.
 take_first_backup() {
   local directory="$1"
   local script="${directory}/before/backup.sh"
@@ -147,8 +149,8 @@ take_first_backup() {
   fi
 }
 
-# Starts the monitoring script and a dry run of the backup through systemd, as the timers will. A security policy or a
-# drop-in may block in a service what works in a root shell, and the timers would then fail unnoticed.
+# Starts the monitoring script and a dry run of the backup through systemd, as the timers will. A script that works in a
+# root shell can still be blocked in a service, by a security policy or a drop-in. The timers would then fail unnoticed.
 verify_timers_can_run() {
   local unit="$1@check.service"
   # Change: systemctl start ${name}@check.service (a dry run)

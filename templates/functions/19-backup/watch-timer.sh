@@ -32,8 +32,8 @@ END
   run systemctl enable --now "${name}-watch.timer"
 }
 
-# Copies SHA256SUMS next to the installed scripts, which report its digest as that of their bundle. If this bundle has
-# lost that file, the previous bundle's is removed, so that the scripts cannot report the wrong bundle.
+# Copies the bundle's SHA256SUMS next to the installed scripts, which use that file to tell which bundle they came from.
+# If this bundle has no SHA256SUMS, removes the installed copy, so that the scripts cannot report an earlier bundle.
 install_bundle_checksums() {
   local directory="$1"
   local checksums="${SELF%/*}/../SHA256SUMS"

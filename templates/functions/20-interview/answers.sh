@@ -1,14 +1,15 @@
 # An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
 # set in this way.
 
+# Sets the option that corresponds to the operator's answer, and notes it in ANSWERS.
 record_answer() {
   local flag="$1" value="$2"
   set_option "${flag}" "${value}"
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
 
-# Prints a command that would repeat this run without the prompts: the arguments that the operator typed, followed by an
-# option for each answer.
+# Prints a command that would repeat this run without the prompts. It has the operator's arguments, and an option for
+# each answer.
 show_equivalent_command() {
   local words=("$@")
   local flag command

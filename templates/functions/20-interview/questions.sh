@@ -1,6 +1,7 @@
 # Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
 is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
+# Succeeds if the operator only wants a status report (--status or --json), so that nothing may be changed.
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
 # Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
@@ -26,7 +27,8 @@ ask_to_choose() {
   printf '%s\n' "${typed}"
 }
 
-# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
+# Asks until the answer is an existing file, and prints its absolute path. If the default is `-` (standard input), that
+# answer is accepted too.
 ask_for_file() (
   local question="$1" default="$2" directory="$3"
   local path
@@ -56,9 +58,9 @@ list_unreachable_hosts() {
   done
 }
 
-# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
-# that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
-# The inventory's list of destroyed hosts describes a loss of quorum, so it does not apply to such a cluster.
+# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
+# hosts that the inventory already declares destroyed. The exception is a voting member of a cluster that has quorum,
+# because the inventory's declaration applies only to a loss of quorum.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer
@@ -103,8 +105,8 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. The operator has to type `no` in every run, because the other
-# servers may have been started since an earlier run got that answer.
+# Asks whether a network partition can be ruled out. An earlier `no` is not remembered, because someone may have started
+# the other servers since then.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"

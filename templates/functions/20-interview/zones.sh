@@ -1,5 +1,5 @@
-# Asks once about all lost hosts of a zone. The answer is one word for the zone, such as `return`, and HOST=WORD for each
-# host that is an exception.
+# Asks one question about all lost hosts of a zone. The answer is a decision for the whole zone, optionally followed by
+# exceptions, as in `return host-2=replace`.
 
 # Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
 ask_about_lost_zone() {
@@ -15,7 +15,7 @@ ask_about_lost_zone() {
   echo "${decisions}"
 }
 
-# Prints the default answer for a zone: one that repeats the operator's earlier decisions about these hosts.
+# Prints the default answer to the question about a zone. It repeats the operator's earlier decisions about these hosts.
 format_zone_decisions() {
   local hosts="$1"
   local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
@@ -30,7 +30,7 @@ format_zone_decisions() {
 }
 
 # Parses an answer such as `return host-2=replace`. Prints HOST=DECISION for each host, or nothing if the answer is
-# invalid. If it has no word for the whole zone, the hosts that it does not name keep their earlier decisions.
+# invalid. An answer may consist of exceptions alone. The other hosts then keep their earlier decisions.
 # `reattach` is valid only as HOST=reattach.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"

@@ -1,4 +1,5 @@
-# Builds the facts for a restore plan from the arguments of describe_facts, and merges in the JSON objects on stdin.
+# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_facts
+# passes most facts as arguments, and the rest as JSON objects on standard input.
 def lines: split("\n")[] | select(. != "");
 def number: [select(test("^[0-9]+$")) | tonumber][0];
 

@@ -1,4 +1,4 @@
-# Collects the facts from which the restore plan is derived. The preflight checks have already observed most of them.
+# Collects the facts about the cluster from which the restore plan is derived. Most come from the preflight checks.
 
 # Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
 # tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
@@ -38,8 +38,8 @@ describe_progress() {
   echo "${state}${current:+ ${current##*/}}"
 }
 
-# Prints a line for each host. A client host's line is `client` and the result of describe_client. A server's line is
-# `server`, its name, the results of probing its etcd, and any of these flags:
+# Prints a line for each host. For a client host, the line is `client NAME STATE`. For a server, it is `server NAME
+# STATE REVISION VOTERS HAS_LEADER`, which describes the server's etcd, followed by any of these flags:
 #   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
 #   moving    its address has changed in this run, so its old machine may still be running at the former address
 #   moved     this host has a new address, or its files may not have the inventory's address yet
@@ -78,7 +78,8 @@ list_options_affecting_plan() {
   done
 }
 
-# Prints HOST=replace or HOST=retire for each such decision, whether made in this run or earlier in this recovery.
+# Prints the operator's decisions about lost hosts, as HOST=replace or HOST=retire. Includes earlier runs of this
+# recovery.
 get_lost_host_decisions() {
   load_lost_host_decisions ''
   add_lost_hosts_from_options
@@ -109,8 +110,8 @@ describe_earlier_attempt() {
     --arg current "${current}" --arg markers "${markers}"
 }
 
-# Prints the database nodes in the data that will be restored, as JSON: null if that data cannot be read. Prints nothing
-# with --skip-forecast.
+# Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
+# cannot be read. With --skip-forecast, prints nothing.
 describe_databases() {
   local file='etcd/member/snap/db' own_revision state
   if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
@@ -124,9 +125,9 @@ describe_databases() {
   echo "{\"databases\": ${state}}"
 }
 
-# Prints the database nodes and the time of this host's last heartbeat, from the given database file or backup.
-# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
-# larger than 256 MB or does not fit: it only serves to predict what happens to each node, which is not worth a delay.
+# Reads the etcd data to be restored, and prints its Postgres nodes and the time of this host's last heartbeat. The
+# running etcd rejects every login without quorum, so this starts a temporary etcd on a copy in memory.
+# Fails if the data exceeds 256 MB or does not fit. The result is only used for a forecast, which is not worth a delay.
 read_state_to_restore() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
@@ -151,8 +152,8 @@ read_state_to_restore() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# If another server has a leader while this host has none, this host was cut off by a network partition. Writes this
-# host's etcd revision to the scratch directory as evidence. check.sh is read-only, so phase 1 saves that file to disk.
+# Records evidence of a network partition: another server has a leader while this host has none. The evidence is this
+# host's etcd revision. It goes to the scratch directory, because check.sh is read-only; phase 1 later saves it to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then

@@ -4,21 +4,23 @@ include "orchestrator-plan";
 include "list-effects";
 include "describe-effect";
 
-# The servers that the operator has to confirm as powered off or isolated. A server whose Control Plane this
-# recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+# Lists the servers that the operator must confirm as powered off or isolated. Leaves out a server if this
+# recovery has stopped its Control Plane. Such a server is harmless, and powering it off would take its
+# databases down.
 def servers_to_fence:
   .host as $host
   | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_flag("stopped") | not);
   [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
   + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-# Whether phase 3 has to invalidate old etcd auth tokens. An instance or client host that kept running may have one.
+# Whether phase 3 has to invalidate old etcd auth tokens. An instance or a client host that kept running may
+# still use such a token.
 def must_invalidate_tokens:
   .tokenWindow == "always" or (.tokenWindow == "if-needed"
     and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-# An earlier attempt at phase 3 may have let the primaries stay. If the promotion rule has changed since, those
-# primaries may now be outdated, so phase 3 has to run again.
+# Whether phase 3 has to run again. It does if an earlier attempt kept the existing primaries, and the rule
+# for promotions has changed since. Those primaries may then be outdated.
 def must_repeat_phase_3($promotion):
   .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 

@@ -6,13 +6,13 @@ derive_restore_plan() {
   jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the effects of the restore plan in the given file, as lines for announce_planned_effects.
+# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
 list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
 describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
 
-# Explains why the restore plan blocks promotion in every database node with replicas. It does so only if the operator
-# may not expect that: --no-partition was given in vain, or there is no prompt to ask about a network partition.
+# Explains why the restore plan holds every database node with replicas, if that could surprise the operator. There are
+# two such cases: --no-partition was given but has no effect, or the script could not ask about a network partition.
 report_reason_to_hold() {
   local file="$1"
   local reason

@@ -1,10 +1,10 @@
-# Decides the rule by which phase 3 treats each database node with replicas.
+# Decides whether phase 3 keeps the primary of each database node with replicas, or holds all such nodes.
 #
-# The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
-# discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
-# partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
-# exactly like a plain power failure, so only the operator can rule it out. Evidence of a missed failover overrides
-# that answer.
+# The local etcd data may have missed a Patroni failover. Restoring it could then promote a former primary,
+# and discard newer commits. So the rule is `hold-all` by default. It is `keep-primaries` if nothing suggests
+# a missed failover, and a network partition is ruled out.
+# Only the operator can rule out a partition, because from this host it can look like a power failure.
+# Evidence of a missed failover overrides what the operator says.
 
 def own: .host as $host | .servers[] | select(.id == $host);
 def other_servers: .host as $host | .servers[] | select(.id != $host);
@@ -13,16 +13,17 @@ def own_revision: own.revision // .data.fileRevision;
 def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
 def running_clients: [.clients[] | select(.state == "running").id];
 
-# Which data is restored. If the inventory names a snapshot that seems newer than the local etcd data, the result is
-# "freshest": phase 1 then uses whichever of the two proves to be newer.
+# Says which data is restored. The result "freshest" means that a snapshot from the inventory seems newer than
+# the local etcd data. Phase 1 then compares the two, and uses the newer.
 def restore_source:
   if .source != "local" then .source
   elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
   else "own" end;
 
-# The revision at which the local etcd lost its leader, or null if it may have missed changes before that. A member
-# that restarts without quorum does not answer clients, so one that answers "no leader" has been running since it
-# last had a leader. Phase 1 stops etcd, so a later check reuses the earlier result, unless the revision has grown.
+# Returns the revision at which the local etcd lost its leader, or null if that etcd may have missed earlier
+# changes. The answer "no leader" proves that etcd has run without a break, because a member that restarts
+# without quorum does not answer at all. Phase 1 stops etcd, so a repeated check reuses the first result, as
+# long as the revision has not grown.
 def leaderless_revision:
   .earlier.promotion.currentRevision as $earlier
   | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -48,9 +49,10 @@ def reason_to_hold:
     elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
     else null end;
 
-# The promotion rule, with the hosts that are known to be running or lost. A client host that does not answer counts
-# as lost without fencing, because Patroni demotes a primary with replicas when it loses etcd. A client host whose
-# machine answers while its Control Plane does not may have rebooted, so it counts as neither running nor lost.
+# Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
+# A client host that does not answer counts as lost. It needs no fencing, because Patroni demotes a primary
+# with replicas when etcd is gone. If only the Control Plane of a client host is down, the host may have
+# rebooted, so it is in neither list.
 def promotion:
   reason_to_hold as $reason
   | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}

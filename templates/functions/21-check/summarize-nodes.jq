@@ -1,5 +1,5 @@
-# Reads the databases' state in etcd, and keeps only the fields that forecast_node needs. Patroni's keys can contain
-# passwords, which must stay out of the restore plan, because other people may review it.
+# Reduces the state of the databases in etcd to the fields that forecast_node needs. The rest must stay out of
+# the restore plan: Patroni keys can contain passwords, and other people may review the plan.
 include "natural-order";
 
 .patroni as $keys

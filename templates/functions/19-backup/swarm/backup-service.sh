@@ -35,8 +35,8 @@ list_service_files() {
   list_version_manifests "${container}"
 }
 
-# Prints the files on this host that say which image each Postgres version has. The Control Plane reads only the file
-# that manifest_path names, if that is set. Otherwise it downloads the manifest, and falls back on its cached copies.
+# Prints the paths of the Control Plane's version manifests, which map each Postgres version to an image. If the setting
+# manifest_path names a file, that is the only manifest. Otherwise these are the cached copies of downloaded manifests.
 list_version_manifests() {
   local container="$1"
   local path mounts file
@@ -100,6 +100,7 @@ collect_service_files() {
   if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
 }
 
+# Adds the env files, secrets and configs that the stack file refers to, to the backup.
 collect_stack_dependencies() {
   local directory="$1"
   local stack listing

@@ -1,6 +1,6 @@
 # Prepares a Swarm for a quick recovery without a registry. Backups contain no images, so the operator has to keep them.
 
-# Records and prints the images that a new machine needs. Only a manager can list the images of the databases.
+# Records and prints the images that a new machine needs. Does nothing on a worker, which cannot list the services.
 report_images_to_keep() {
   local container own images manifests
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then return 0; fi
@@ -41,9 +41,9 @@ list_validation_images() {
     'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
 }
 
-# Prints the Postgres images from the Control Plane's built-in list, which it uses if it has never downloaded a version
-# manifest. The API names the default version but not its image, so this searches the binary for image tags. Fails
-# unless it finds the tag of the default version.
+# Prints the Postgres images that are built into the Control Plane as defaults. They apply until it has downloaded a
+# list of Postgres versions and images. The API does not name these images, so this searches the binary for image tags.
+# Fails if the default Postgres version has no tag there.
 list_built_in_images() {
   local container="$1" versions="$2"
   local default pattern program tags
@@ -51,8 +51,8 @@ list_built_in_images() {
     'input | (.hosts? // .)[] | select(.id == $host).default_pgedge_version.postgres_version | strings') || return
   pattern=$(jq -r --arg default "${default}" '[$default, (.[] | strings)] | join("|") | gsub("[.]"; "[.]")' <<<"${versions}") || return
   program=$(jq -er 'select(.Path) | "\(.Id):\(.Path)"' <<<"${container}") || return
-  # Since Control Plane 0.10, the built-in image list is JSON, where a quote ends the tag. In earlier binaries, any
-  # other text can follow the tag directly.
+  # The pattern allows two endings. Since Control Plane 0.10, a quote ends the tag. In earlier binaries, unrelated text
+  # can follow directly, so only one digit of the tag's final number is taken.
   tags=$(with_timeout "${DEADLINE_TRANSFER}" 'docker' cp --follow-link "${program}" - \
     | LC_ALL=C grep -aoE "(${pattern})-spock[0-9.]+-standard-([0-9]+\"|[0-9])" | tr -d '"' | sed 's/^/pgedge-postgres:/') || return
   [[ "${tags}" == *":${default}-"* ]] && printf '%s\n' "${tags}"

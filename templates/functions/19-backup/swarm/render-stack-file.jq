@@ -1,19 +1,19 @@
-# Converts the output of "docker service inspect" to a stack file for $stack. It fails for services that use secrets or
-# configs, which live in the Swarm and are lost with it. The Control Plane always runs as one replica on the host
-# network.
+# Converts the output of "docker service inspect" to a stack file for $stack. Fails if a service uses secrets
+# or configs, because those are lost with the Swarm. The network and the number of replicas are not read: the
+# Control Plane always runs as one replica on the host network.
 def quote: tojson | split("$") | join("$$");
 def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
 def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
 def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
 
-# Returns the image that the service is running. The stack's label only records the last deploy, and "docker
-# service update" does not change that label. A digest that Docker has appended is removed, because an image from
-# "docker load" would not match the digest. A tag without a version, such as latest, keeps its digest.
+# Returns the image that the service is running. The label com.docker.stack.image is not enough, because
+# "docker service update" does not change it. If Docker has appended a digest, this removes the digest, which
+# an image from "docker load" would not match. A tag without a version, such as latest, keeps its digest.
 def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
   | if . == $deployed then . else sub("(?<tag>:[^:/@]*[0-9][^:/@]*)@.*"; .tag) end;
 
-# The /plan-recovery mount is omitted. It is the start guard, which a recovery adds to keep a server from starting
-# with its old data, and which applies only to that recovery.
+# Leaves out the /plan-recovery mount. That mount is the start guard of one recovery, so it does not belong in
+# a stack file.
 def volume: select(.Target != "/plan-recovery")
   | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
     + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
