@@ -196,14 +196,14 @@ verify_archived_snapshot() {
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \
-    || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
+    || ! is_tar_archive_readable read_and_discard_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"
 }
 
 # Reads the snapshot in an archive and discards it, to test whether the archive is readable.
-test_read_archived_snapshot() { stream_snapshot "$@" >/dev/null; }
+read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
@@ -218,7 +218,7 @@ require_snapshot_checksum() {
 # for an archive, also extracts the certificates and configuration there.
 open_backup() {
   local file="$1" directory="$2" format version ca
-  require_responding_file_system "${file}" 'start its server, or use another copy of the backup'
+  require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'
   if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
@@ -230,7 +230,7 @@ open_backup() {
   fi
   version=$(jq -r .storageVersion "${directory}/manifest.json")
   if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
-    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup from etcd 3.5 or 3.6 that has never been opened by a later etcd release'
   fi
   ca=$(jq -r .ca "${directory}/manifest.json")
   if [[ -z "${ca}" ]]; then

@@ -121,7 +121,7 @@ read_archive_head() {
       reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
     fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+      'use a private key that matches before.recipients; if this key already matches, the backup is truncated or damaged'
   done
   echo "${decoders[*]}" >"${directory}/decoders"
 }

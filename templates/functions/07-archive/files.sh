@@ -49,7 +49,7 @@ get_backup_metadata() {
 require_valid_api_certificates() {
   local installed paths path file
   if ! installed=$(list_tls_files); then
-    warn "could not list the TLS files of ${SERVICE}, so only those that the inventory or a backup names are checked"
+    warn "could not list the TLS files of ${SERVICE}, so this checks only the TLS files listed in the inventory or the backup"
     installed=''
   fi
   paths=$(
@@ -115,6 +115,6 @@ require_api_cert_for_new_address() {
   done <<<"${paths}"
   if [[ -n "${outdated}" ]]; then
     die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
-      "install one that does as ${outdated}, then run this script again"
+      "replace ${outdated} with a certificate that covers ${ADDRESS}, then run this script again"
   fi
 }

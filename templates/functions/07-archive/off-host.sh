@@ -59,15 +59,15 @@ get_local_root_of_remote() {
 # Exits unless each destination for backups is on another machine, and rsync or rclone is installed for it.
 require_off_host_target() {
   local program="$1" target="$2"
-  local problem login
+  local problem credentials_reminder
   require_commands "${program}"
   problem=$(get_backup_target_problem "$@")
   if [[ -n "${problem}" ]]; then
     die 78 "before.${program} is not an off-host target: ${problem}" \
       'mount the share, or correct the inventory and compile again: a remote target has a colon, as in HOST:PATH'
   fi
-  login=$(describe_backup_target_login "${program}" "${target}")
-  if [[ -n "${login}" ]]; then info "${login}"; fi
+  credentials_reminder=$(describe_backup_target_login "${program}" "${target}")
+  if [[ -n "${credentials_reminder}" ]]; then info "${credentials_reminder}"; fi
 }
 
 # Prints a reminder that a remote backup target is accessed with root's credentials, not with those of the sudo user.

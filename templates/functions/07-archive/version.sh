@@ -30,7 +30,7 @@ require_compatible_version() {
   elif ((actual_number == 0)); then
     warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
   elif ((actual_number > expected_number)); then
-    require_upgrade_allowed "${expected}" \
+    require_allow_upgrade_option "${expected}" \
       "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data irreversibly"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
@@ -39,7 +39,7 @@ require_compatible_version() {
 }
 
 # Reports that the Control Plane may upgrade the etcd data: as a warning with --allow-upgrade, and otherwise by exiting.
-require_upgrade_allowed() {
+require_allow_upgrade_option() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'
   if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then
@@ -58,12 +58,12 @@ require_pinned_version() {
   expected=$(get_backup_metadata .version)
   number=$(get_release_number "${expected}")
   if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
-  require_upgrade_allowed "${expected}" \
-    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data irreversibly"
+  require_allow_upgrade_option "${expected}" \
+    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer release upgrades the data irreversibly"
 }
 
 # Checks that the Control Plane version `actual` is compatible with the version that the backup has recorded.
-require_version_of_backup() {
+require_version_fits_backup() {
   local subject="$1" actual="$2"
   local expected
   expected=$(get_backup_metadata .version)

@@ -44,7 +44,7 @@ require_no_leftover_swarm_state() {
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
     die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
-      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, so that this script creates a new Swarm"
+      "systemctl restart docker, then run this script again. If Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
 }
 
@@ -83,7 +83,7 @@ get_swarm_action() {
     echo force
   else
     wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager, or stop it on the others, so that a new Swarm cluster is forced here' elected probe_swarm_leader
+      'restart Docker on each manager. Or stop Docker on the other managers, so that this script forces a new Swarm cluster here' elected probe_swarm_leader
     echo keep
   fi
 }
@@ -161,10 +161,10 @@ require_safe_to_force_new_cluster() {
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'force a new Swarm cluster yourself, unless the Swarm is autolocked: docker swarm init --force-new-cluster; then run this script again'
+      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
   elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
-      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
 

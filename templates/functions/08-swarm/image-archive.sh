@@ -1,5 +1,5 @@
-# Checks the archive that save-images.sh writes and serve-images.sh loads. With the containerd image store, `docker save`
-# can silently leave out layers. It also omits the name of an image that was specified by digest.
+# Checks the image archive that save-images.sh writes and serve-images.sh loads. With the containerd image store,
+# `docker save` can silently leave out layers. It also omits the name of an image that was specified by digest.
 
 # Exits unless an archive from `docker save` has every layer of its images, with the right checksum.
 require_complete_image_archive() {

@@ -7,7 +7,7 @@ has_image() {
 
 # Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
 # on a Swarm worker.
-probe_own_image() {
+probe_control_plane_image() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
@@ -18,10 +18,10 @@ probe_own_image() {
 # because most hosts have a registry.
 tag_own_image() {
   local image
-  if image=$(retry_once probe_own_image); then
+  if image=$(retry_once probe_control_plane_image); then
     tag_image "${image}"
   else
-    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+    warn "could not check that the image of ${SERVICE} has its tag. Without a registry, the service needs that tag to start: see no-registry.md"
   fi
 }
 
@@ -44,7 +44,7 @@ tag_image() {
   pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
   tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
   if [[ "${pinned_id}" != "${tagged_id}" ]]; then
-    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change the version of the Control Plane. Unless you are upgrading, run: docker tag ${image} ${tag}"
   fi
 }
 
@@ -54,7 +54,7 @@ find_local_image() {
   local image="$1"
   local own recorded candidate
   if has_image "${image}"; then echo "${image}" && return; fi
-  own=$(retry_once probe_own_image)
+  own=$(retry_once probe_control_plane_image)
   recorded=$(get_backup_metadata .image)
   for candidate in ${own} ${recorded}; do
     if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
@@ -88,12 +88,12 @@ fetch_images() {
   wait_to_become_manager
   image=$(get_service_image "${SERVICE}")
   # When: the image is not on this machine
-  if ! has_image "${image}"; then fetch_own_image "${image}"; fi
+  if ! has_image "${image}"; then fetch_control_plane_image "${image}"; fi
   tag_image "${image}"
   images=$(list_database_images)
   for image in ${images}; do
     if ! is_in_registry "${image}" 5; then
-      warn "no registry serves ${image} here, and the Control Plane needs one to add an instance. Run serve-images.sh: see no-registry.md"
+      warn "no registry serves ${image} here, and the Control Plane needs a registry to add an instance. Run serve-images.sh: see no-registry.md"
     elif has_docker_image_pulls_disabled && ! has_image "${image}"; then
       warn "Docker on this machine is set never to pull images for Swarm. Before database instances are added here, run: docker pull ${image}"
     fi
@@ -102,7 +102,7 @@ fetch_images() {
 
 # Pulls the Control Plane's image. If no registry has its digest, switches the service to a local image with the same
 # tag.
-fetch_own_image() {
+fetch_control_plane_image() {
   local image="$1"
   local advice
   if is_in_registry "${image}"; then

@@ -131,7 +131,7 @@ join_swarm() {
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
+      "paste the whole join command, with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. After a timeout, wait a minute, because the manager may be busy. After a second timeout, restart Docker here"
   fi
 }
 

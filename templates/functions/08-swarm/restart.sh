@@ -43,14 +43,14 @@ select_hosts_to_restart() {
       RESTARTS+=("${host}")
     elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
       continue
-    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_any_host_restart; }; then
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && is_any_restart_planned_or_done; }; then
       RESTARTS+=("${host}")
     fi
   done
 }
 
 # Succeeds if any host has been selected for a restart, or has already been restarted in this recovery.
-has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
+is_any_restart_planned_or_done() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # Restarts the Control Planes of the given hosts at the same time, once every etcd voting member is healthy.
 restart_hosts() {

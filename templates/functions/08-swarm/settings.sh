@@ -1,5 +1,4 @@
-# Carries a Swarm's ports, address pool and other settings over to a new Swarm, because firewalls and routes depend on
-# them.
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
 
 # Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
@@ -51,8 +50,8 @@ save_settings_and_leave_swarm() {
   leave_swarm
 }
 
-# Prints an address from the saved Swarm settings, such as listenAddress, but only if this machine still has that
-# address. The settings may come from a lost machine or a former network.
+# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
+# that address, because the settings may come from a lost machine or a former network.
 get_saved_address_if_local() {
   local name="$1"
   local address

@@ -20,7 +20,7 @@ require_deployable_stack() {
     if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
   done <<<"${paths}"
   require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_stack_external_resources "${stack}"
+  require_external_resources_exist "${stack}"
   require_mount_sources "${stack}"
   environment=$(list_stack_environment "${stack}")
   require_stack_env_matches_inventory "${environment}" "${fix}"
@@ -45,7 +45,7 @@ require_valid_stack_syntax() {
 
 # Exits if the stack file uses an external secret, config or network that does not exist. Such objects are stored in the
 # Swarm itself, so a new Swarm lacks them.
-require_stack_external_resources() {
+require_external_resources_exist() {
   local stack="$1"
   local objects kind name
   objects=$(list_stack_external_resources "${stack}")
@@ -110,7 +110,7 @@ require_stack_image() {
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_pinned_version 'the stack file' "${tag}"
-    require_version_of_backup 'the stack file' "${tag}"
+    require_version_fits_backup 'the stack file' "${tag}"
     if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
       warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
     fi
@@ -120,7 +120,7 @@ require_stack_image() {
   if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
-    warn "a new machine also needs the image ${image}, which no registry serves here without a login. To keep a copy with your backups, see no-registry.md"
+    warn "a new machine also needs the image ${image}, which this host cannot pull from any registry without a login. To keep a copy with your backups, see no-registry.md"
   elif [[ "${image}" == *@* ]]; then
     die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
       "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
@@ -147,7 +147,7 @@ require_unchanged_host_name() {
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
   if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after it has forced a new Swarm cluster, until you change that constraint"
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. But if the service has the constraint node.hostname==${former}, phase 1 will stop after forcing a new Swarm cluster. You must then change that constraint"
     return
   fi
   stack=$(read_stack_file "${STACK_PATH}")

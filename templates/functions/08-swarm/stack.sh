@@ -166,7 +166,7 @@ warn_about_outdated_stack_file() {
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
     if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
-      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or the deploy will stop that service"
       is_outdated='yes'
     fi
   done <<<"${PINS}"
@@ -175,7 +175,7 @@ warn_about_outdated_stack_file() {
     if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
   done
   if [[ -n "${removed}" ]]; then
-    warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
+    warn "if ${removed} does not join again, delete its service from your stack file: otherwise a deploy would let that Control Plane start with its old data"
   fi
 }
 

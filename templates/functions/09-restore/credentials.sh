@@ -1,4 +1,4 @@
-# Installs the etcd credentials from the extracted backup. If this host has different ones, they are set aside first.
+# Installs the etcd credentials from the extracted backup. Different credentials on this host are set aside first.
 install_credentials() {
   local name archived installed
   record_machine_id

@@ -24,7 +24,7 @@ prepare_snapshot() {
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
   if is_planned save-snapshot; then
-    backups=$(list_backups_in_plan)
+    backups=$(list_backups_in_restore_plan)
     if [[ -z "${RESTORE[--from]:-}" ]]; then require_no_newer_backup "${revision}" "${backups}"; fi
     report_possible_etcd_data_loss "${revision}"
   fi
@@ -42,7 +42,7 @@ prepare_snapshot() {
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
 # Prints the revision, creation time and path of each local backup that the restore plan lists.
-list_backups_in_plan() {
+list_backups_in_restore_plan() {
   jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
 }
 
@@ -51,7 +51,7 @@ list_backups_in_plan() {
 die_of_unusable_data() {
   local problem="$1"
   local backups
-  backups=$(list_backups_in_plan)
+  backups=$(list_backups_in_restore_plan)
   die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
 }
 

@@ -16,17 +16,17 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Exits unless this machine has the release of the Control Plane that wrote the backup to be restored.
+# Exits unless the installed Control Plane is of the release that wrote the backup.
 # Rarely: a backup is restored
-require_installed_version_of_backup() {
+require_installed_version_fits_backup() {
   local version
   if [[ ! -e "${SCRATCH}/backup/running.json" ]]; then return 0; fi
   version=$(get_installed_version)
-  require_version_of_backup 'this machine' "${version}"
+  require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is data or a backup to restore, it matches any checksum in the inventory, and a second attempt
-# restores the same data as the first.
+# Exits unless there is data or a backup to restore that matches the inventory's checksum, if it has one.
+# Also exits if a repeated attempt would restore different data than the first attempt.
 # The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -37,7 +37,7 @@ select_restore_source() {
   if is_original_etcd_moved_aside; then
     SOURCE='restored'
     require_unchanged_restore_source
-    require_restored_data_unused
+    require_control_plane_still_stopped
   elif is_own_data_requested; then
     SOURCE='local'
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
@@ -46,11 +46,11 @@ select_restore_source() {
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
-  elif [[ -n "${planned_file}" ]] && ! has_earlier_restored_cluster; then
+  elif [[ -n "${planned_file}" ]] && ! has_earlier_recovery_started_cluster; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
-    require_checksum "${planned_file}" "${planned_sha256}"
+    require_matching_file_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
-    require_no_running_server
+    require_no_other_etcd_running
     die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
   fi
   # Rarely: a backup is restored
@@ -59,7 +59,7 @@ select_restore_source() {
 
 # Exits if another server's etcd is running, so that the operator is not told to restore a backup here. That server has
 # newer data, and may already have been recovered. Without certificates, this machine can only test for open peer ports.
-require_no_running_server() {
+require_no_other_etcd_running() {
   local host listening
   local -a peer_urls=()
   for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
@@ -74,7 +74,7 @@ require_no_running_server() {
 
 # Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
 # then lost again, this host's data is newer than the snapshot that the inventory names.
-has_earlier_restored_cluster() {
+has_earlier_recovery_started_cluster() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
@@ -95,8 +95,8 @@ require_unchanged_restore_source() {
   fi
 }
 
-# Exits if the Control Plane is running on the restored data, which it must not do before phase 4.
-require_restored_data_unused() {
+# Exits if the Control Plane is already running on the restored data. It must not start before phase 4.
+require_control_plane_still_stopped() {
   local state stop_command
   state=$(get_service_state)
   if [[ "${state}" != 'stopped' ]]; then
@@ -105,7 +105,7 @@ require_restored_data_unused() {
   fi
 }
 
-require_checksum() {
+require_matching_file_checksum() {
   local file="$1" expected="$2"
   local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
   require_responding_file_system "${file}" "${fix}"
@@ -138,7 +138,7 @@ load_backup() {
     use_archive_files "${directory}"
   elif ! has_generated_config .; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
+      "use a backup archive of ${HOST}${backup_host:+, or restore this backup as ${backup_host}}"
   fi
 }
 
@@ -148,13 +148,13 @@ die_of_backup_ca_mismatch() {
   local stop_command
   stop_command=$(get_stop_command)
   die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
+    "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
 # Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
 # and no server that answers has a higher revision. Without --from, it also exits if a local backup has a higher
-# revision. Sets LOCAL_BACKUPS. If this host's etcd is not running, sets FILE_REVISION to the revision of its database
-# file.
+# revision.
+# Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
   local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
@@ -163,7 +163,7 @@ require_usable_restore_source() {
   fi
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
-    require_installed_version_of_backup
+    require_installed_version_fits_backup
     require_highest_revision "${BACKUP_REVISION}"
     require_backup_voters_fenced
     own_revision=$(get_own_revision)
@@ -177,7 +177,7 @@ require_usable_restore_source() {
     # before anything is stopped.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
-      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_of_backup; fi
+      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
     elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_highest_revision "${REVISION_OF["${HOST}"]}"
       if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi

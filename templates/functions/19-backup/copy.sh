@@ -72,10 +72,10 @@ try_off_host_copy() {
 # After a failed off-host copy, says which credentials were used, and how to test the SSH login.
 explain_failed_copy() {
   local program="$1" target="$2"
-  local login server
-  login=$(describe_backup_target_login "${program}" "${target}") || return
-  if [[ -n "${login}" ]]; then info "${login}"; fi
-  if [[ -n "${login}" && "${program}" == 'rsync' ]]; then
+  local credentials_reminder server
+  credentials_reminder=$(describe_backup_target_login "${program}" "${target}") || return
+  if [[ -n "${credentials_reminder}" ]]; then info "${credentials_reminder}"; fi
+  if [[ -n "${credentials_reminder}" && "${program}" == 'rsync' ]]; then
     server=$(get_host_from_remote_path "${target}") || return
     if [[ "${target%%:*}" == *@* ]]; then server="${target%%@*}@${server}"; fi
     info "To test that login, and to accept the server's host key, run: ssh ${server} true"
@@ -175,7 +175,7 @@ verify_backup_decryption_key() {
   has_decoder_expected_outcome "${status}" "${error}" || report_program_failure 'age' "${status}" "${error}"
   if ((status != 0)); then
     die 78 "the key in ${OPTIONS[--identity]} does not decrypt ${encrypted}" \
-      'find the key that matches before.recipients, or add the public half of this key to before.recipients and compile again'
+      'find the key that matches before.recipients, or add the public key for this private key to before.recipients and compile again'
   fi
   decode_backup 'age' <"${encrypted}" | run cmp -- - "${BACKUP_FILE}"
 }

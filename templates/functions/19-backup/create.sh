@@ -44,13 +44,13 @@ is_listed_in_fstab() {
 # The check is postponed if an interrupted backup has left files behind, because those may be what fills the disk.
 # create_backup removes them, and then checks the space.
 require_room_for_backup() {
-  require_backup_disk
+  require_responding_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
 }
 
 # Exits if the file system for backups does not respond.
-require_backup_disk() {
-  require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+require_responding_backup_disk() {
+  require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start the file server, then run this script again'
 }
 
 # Exits unless this is the only backup or rehearsal that is running here. Takes a lock that keeps others from starting.
@@ -65,7 +65,7 @@ lock_backups() {
 
 # Lets a recovery start while this backup is running, because a backup can hang on a network share or a transfer.
 # Releases the lock that all scripts share, and keeps only the lock against other backups.
-release_lock_for_recovery() {
+let_recovery_start_during_backup() {
   lock_backups
   flock --unlock "${LOCK_FD}"
 }
@@ -78,7 +78,7 @@ remove_partial_backup() {
 # because an incomplete backup is better than none. Calling this function again in the same run overwrites the archive.
 create_backup() {
   local dial_seconds trailer_check member
-  release_lock_for_recovery
+  let_recovery_start_during_backup
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
@@ -97,7 +97,7 @@ create_backup() {
   member=$(get_decimal_member_id "${HOST}")
   require_member_not_corrupt "${member}" # after the snapshot, to catch an alarm that was raised during it
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db" "${member}"
-  has_checksum_job_passed "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  has_background_checksum_passed "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
   pack_archive "${SCRATCH}/contents"
   run rm -f -- "${STAGING_DIR}/snapshot.db"
   run flush_to_disk "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
@@ -123,7 +123,7 @@ require_member_not_corrupt() {
 
 # Waits for the background job that verifies the snapshot, and succeeds if the checksum was valid. The job exits with 3
 # for a wrong checksum.
-has_checksum_job_passed() {
+has_background_checksum_passed() {
   local job="$1"
   wait "${job}" && return 0
   has_exit_status 3 || abort

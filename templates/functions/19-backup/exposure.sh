@@ -21,8 +21,8 @@ list_failure_impact() {
   fi
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
   voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
-  describe_quorum_backup_status 'etcd' | assess_tolerable_failures "${down}" "${voters}"
-  assess_orchestrator_tolerance "${down}" "${hosts}"
+  describe_last_off_host_copy 'etcd' | assess_tolerable_failures "${down}" "${voters}"
+  assess_orchestrator_fault_tolerance "${down}" "${hosts}"
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" == /databases/* ]]; then
       describe_database "${key##*/}" | assess_tolerable_failures "${down}" "${voters}"
@@ -38,7 +38,7 @@ assess_tolerable_failures() {
 
 # Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. The field `age` is the time since
 # this host last copied a backup to an off-host target.
-describe_quorum_backup_status() {
+describe_last_off_host_copy() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'
   if [[ -e plan-recovery/off-host-copy ]]; then

@@ -17,7 +17,7 @@ check_nodes_can_be_rebuilt() {
     fi
     warn_of_node_copy_blockers "${database}" <<<"${result}"
     if is_true 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}"; then
-      warn "upgrade database ${database} to Spock 5.0.13 or later. Its version can discard transactions, or apply them twice"
+      warn "upgrade database ${database} to Spock 5.0.13 or later. Its current Spock version can discard transactions, or apply them twice"
     fi
     warn_of_unsafe_failover "${database}" "${SCRATCH}/rehearsed.json"
     if is_true 'any(.blockers[]; .is_blocking)' <<<"${result}"; then

@@ -14,7 +14,7 @@ begin_rehearsal() {
 # Exits unless the disk for backups responds.
 # Sets BACKUP_FILE to the newest archive, or to nothing if there is none yet.
 select_backup_to_rehearse() {
-  require_backup_disk
+  require_responding_backup_disk
   BACKUP_FILE=$(list_archives | sed -n 1p)
 }
 
@@ -71,7 +71,7 @@ load_host_and_database_keys() {
 # archive. From here on, etcd and etcdctl use only the credentials in the archive.
 verify_backup_is_recoverable() {
   local missing voter
-  release_lock_for_recovery
+  let_recovery_start_during_backup
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
@@ -87,7 +87,7 @@ verify_backup_is_recoverable() {
   require_complete_backup "${missing}"
   require_service_in_backup "${CREDENTIALS_DIR}"
   require_recoverable_host "${CREDENTIALS_DIR}"
-  require_installed_version_of_backup
+  require_installed_version_fits_backup
   require_room_to_restore
   add_completed_check 'This host passes the preflight checks of a recovery from its own etcd data.'
   add_completed_check 'The backup matches its checksums, and has the credentials and configuration that a new machine needs.'

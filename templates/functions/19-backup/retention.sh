@@ -2,8 +2,7 @@
 #   - It is not among the newest `keep` backups, and is also more than `hours` hours old. Both must hold, because a few
 #     manual backups could displace the older backups, and a wrong clock could make every backup look old.
 #   - Together with the newer backups, it takes more than `share` percent of the disk.
-# The newest backup and the newest complete backup always stay. So does any file with a name that these scripts do not
-# use.
+# The newest backup and the newest complete backup always stay. So do files that these scripts did not name.
 prune_backups() {
   local keep="$1" hours="$2" share="$3"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0

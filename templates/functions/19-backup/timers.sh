@@ -59,14 +59,14 @@ install_timer_scripts() {
   for script in backup.sh rehearse.sh; do
     run write_file "${directory}/before/${script}" <"${SELF%/*}/${script}"
   done
-  write_job_runner "${directory}/run-job.sh"
+  write_timer_job_script "${directory}/run-job.sh"
   # Change: rm {/usr/local/lib,/opt,/var/lib}/plan-${CLUSTER}-${HOST}/before/{snapshot,rehearse}-on-${HOST}.sh (of an earlier release)
   run rm -f -- "${directory}/before/"{snapshot,rehearse}"-on-${HOST}.sh"
 }
 
 # Writes the script that the timers run. That script retries a failed backup itself, because older releases of systemd
 # cannot restart a oneshot service.
-write_job_runner() {
+write_timer_job_script() {
   local path="$1"
   run write_file "${path}" <<'END'
 # Usage: run-job.sh snapshot|rehearse|check HOST

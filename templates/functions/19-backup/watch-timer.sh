@@ -5,7 +5,7 @@ install_watch_timer() {
   # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
   run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
   install_bundle_checksums "${directory}"
-  write_watch_runner "${directory}/run-watch.sh"
+  write_watch_timer_script "${directory}/run-watch.sh"
   write_systemd_unit "${name}-watch.service" <<END
 [Unit]
 Description=Control Plane quorum and backup checks on ${HOST}
@@ -49,7 +49,7 @@ install_bundle_checksums() {
 
 # Writes the script that the timer runs. The script looks for node_exporter on every run, so node_exporter may also be
 # installed later.
-write_watch_runner() {
+write_watch_timer_script() {
   local path="$1"
   run write_file "${path}" <<'END'
 # Writes metrics for node_exporter. Without node_exporter, the unit fails unless watch.sh reports OK.

@@ -69,13 +69,13 @@ ask_about_lost_hosts() {
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the effects."
+  info "Not answering: ${open[*]}. Say what will happen to each host. Nothing changes before you have seen the effects."
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
   earlier=$(format_lost_host_decisions)
-  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
+  if [[ -n "${earlier}" ]]; then info "Press Enter to keep a decision that you confirmed earlier in this recovery: ${earlier// /, }"; fi
   groups=$(group_hosts_by_zone "${open[*]}")
   mapfile -t questions <<<"${groups}"
   if ((${#questions[@]} < ${#open[@]})); then
@@ -112,7 +112,7 @@ ask_about_partition() {
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
+  info '  not sure   the same as yes. The outage can last longer, because nodes wait for their instances on every host that you do not replace or retire'
   typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
   if [[ "${typed}" == 'no' ]]; then flag='--no-partition'; fi
   OPTIONS["${flag}"]='yes' ANSWERS["${flag}"]=''

@@ -8,7 +8,7 @@ describe_facts() {
   local digest='' is_new='true' leader_seen=''
   hosts=$(describe_hosts)
   uptime=$(get_uptime)
-  progress=$(describe_progress)
+  progress=$(describe_recovery_progress)
   addresses=$(format_new_addresses)
   # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
   # data is identified by its revision instead.
@@ -31,7 +31,7 @@ describe_facts() {
 }
 
 # Prints the state of the recovery in RUN_DIR, and the name of this host's current recovery, if it has one.
-describe_progress() {
+describe_recovery_progress() {
   local current state
   current=$(get_current_recovery_dir plan-recovery)
   state=$(get_recovery_state "${RUN_DIR}")

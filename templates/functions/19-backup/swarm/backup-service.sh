@@ -10,7 +10,7 @@ export_stack_file() {
   docker_once service inspect "${services[@]}" | jq_render_stack_file -r --arg stack "${STACK}"
 }
 
-# Prints the paths on this host that the container mounts, or that its environment variables name.
+# Prints the host paths that the container uses: its bind mounts, and any paths in its environment variables.
 list_container_paths() {
   local container="$1"
   local mounts
@@ -100,7 +100,7 @@ collect_service_files() {
   if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
 }
 
-# Adds the env files, secrets and configs that the stack file refers to, to the backup.
+# Copies the stack file's env files, secrets and configs into the backup.
 collect_stack_dependencies() {
   local directory="$1"
   local stack listing
@@ -168,13 +168,13 @@ require_recoverable_swarm() {
 
 # Prints the Swarm's row in the fault tolerance table (see list_failure_impact), given the API's list of hosts. A
 # manager that is not a Control Plane host is shown by its address.
-assess_orchestrator_tolerance() {
+assess_orchestrator_fault_tolerance() {
   local down="$1" hosts="$2"
   local managers
   managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager
     | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${hosts} ${DOCKER_INFO}")
   if [[ "${managers}" != '[]' ]]; then
-    describe_quorum_backup_status Swarm | assess_tolerable_failures "${down}" "${managers}"
+    describe_last_off_host_copy Swarm | assess_tolerable_failures "${down}" "${managers}"
   fi
 }
 

@@ -17,7 +17,7 @@ report_images_to_keep() {
     info "A new machine also needs a copy of ${manifests}, at the same path"
   fi
   if [[ "${own}" == *@* ]] && ! has_version_tag "${own}"; then
-    warn "only the digest of ${own} says which version it is, and docker load may not restore a digest: give the image a version tag in the stack file"
+    warn "the image ${own} has no version tag, only a digest, and docker load may lose the digest: give the image a version tag in the stack file"
   fi
 }
 
@@ -32,8 +32,8 @@ list_validation_images() {
     mapfile -t files <<<"${manifests}"
     images=$(jq -r --argjson versions "${versions}" \
       '.images.postgres[]? | select(.default or IN(.postgres_version; $versions[])).image' "${files[@]}")
-  elif ! images=$(list_built_in_images "${container}" "${versions}"); then
-    warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, which it pulls to check a port. Add it to the images that you save: see no-registry.md"
+  elif ! images=$(list_built_in_postgres_images "${container}" "${versions}"); then
+    warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, which the Control Plane runs to check a port. Add that image to the images that you save: see no-registry.md"
     return 0
   fi
   repository=$(get_orchestrator_setting "${container}" image_repository_host)
@@ -44,7 +44,7 @@ list_validation_images() {
 # Prints the Postgres images that are built into the Control Plane as defaults. They apply until it has downloaded a
 # list of Postgres versions and images. The API does not name these images, so this searches the binary for image tags.
 # Fails if the default Postgres version has no tag there.
-list_built_in_images() {
+list_built_in_postgres_images() {
   local container="$1" versions="$2"
   local default pattern program tags
   default=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -ner --arg host "${HOST}" \
@@ -64,13 +64,13 @@ has_long_swarm_snapshot_interval() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotI
 
 suggest_swarm_snapshot_interval() {
   if ! has_long_swarm_snapshot_interval; then return 0; fi
-  info 'Recovering this Swarm from a loss of quorum would keep its databases down 10 to 20 s longer than necessary. To prevent that, run: bash set-up.sh --apply --quick-revival'
+  info 'With its current snapshot interval, recovering this Swarm from a loss of quorum would keep its databases down 10 to 20 s longer than necessary. To prevent that, run: bash set-up.sh --apply --quick-revival'
 }
 
 shorten_swarm_snapshot_interval() {
   load_docker_info
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then
-    warn "--quick-revival has no effect on ${HOST}, which is not a Swarm manager. Give it on a server that is a manager"
+    warn "--quick-revival has no effect on ${HOST}, which is not a Swarm manager. Use that option on a server that is a manager"
     return
   fi
   # Change: docker swarm update --snapshot-interval 5 (restarts nothing)

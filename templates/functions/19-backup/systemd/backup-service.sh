@@ -35,7 +35,7 @@ require_service_in_backup() {
 }
 
 # Prints nothing, because systemd has no quorum to lose, unlike a Swarm.
-assess_orchestrator_tolerance() { :; }
+assess_orchestrator_fault_tolerance() { :; }
 
 # Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
 # file is next to Patroni's. The command runs as the owner of that file, because other users may have no access to the
