@@ -5,8 +5,8 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-# Prints the databases that the operator has asked to restore from their backups, with --restore-database. They are read
-# from etcd, because the API does not list such a database between its deletion and its restore.
+# Prints the databases that --restore-database has asked to restore from their backups. The list comes from etcd,
+# because the API does not list such a database between its deletion and its restore.
 list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
@@ -36,9 +36,9 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
-# Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
-# base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
-# changed them, because logging in to etcd takes as long as the query itself.
+# Prints an instance's connection details on one line, or fails: ID HOST PORT, the superuser's CA, certificate and key
+# in base64, and the paths of those three files. Logging in to etcd is slow, so the details are cached in memory. The
+# cache is cleared when a Control Plane task may have changed them.
 get_instance_credentials() (
   local database="$1" instance="$2"
   local lock records access
@@ -52,6 +52,7 @@ get_instance_credentials() (
   grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
 
+# Fills the cache of get_instance_credentials from a result of read_etcd_database_state.
 cache_instance_credentials() {
   local records="$1"
   jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
@@ -87,16 +88,16 @@ list_stopped_instances() {
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-# Prints the JSON object in etcd that lists what each removed host of a database had, and tracks how far these scripts
-# have got in adding those hosts back. If there is none, prints such an object without hosts. Its fields are:
+# Prints the JSON object in etcd that tracks the removal and re-adding of a database's lost hosts. If etcd has no such
+# object, prints an empty one. Its fields are:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the surviving node with the
 #                   most commits. A host with is_postponed has rejoined, but gets the rest of its instances and services
 #                   only in the update that opens the new nodes to clients
 #   size            the size in bytes of the largest surviving instance at the time of the removal
 #   copied          the new nodes that these scripts have added, but have not finished setting up and verifying
-#   closed          the nodes that reject clients, until the update that opens them has succeeded
-#   voters          the etcd members at the last database update, which are the only ones that patroni.yaml lists
-#   moved           the hosts whose new addresses that update has put into patroni.yaml
+#   closed          the nodes that reject clients. A node stays listed until the update that opens it has succeeded
+#   voters          the etcd members at the last database update. patroni.yaml lists only those members
+#   moved           the hosts whose new addresses the last database update has written into patroni.yaml
 #   update          the database update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
 #   backup_tasks    for each of those nodes, the backup that these scripts have started
@@ -121,9 +122,8 @@ edit_removal_state() {
   echo "${record}" >"${directory}/record.json"
 }
 
-# Reads the cluster's current state. Sets DATABASES to the ids of all databases, HOST_RECORDS to the API's list of
-# hosts, and KEY_ROOT to the prefix of the Control Plane's etcd keys. Then saves each database's spec and state to
-# files.
+# Reads the cluster's current state, and saves each database's spec and state to files. Also sets DATABASES (all
+# database ids), HOST_RECORDS (the API's list of hosts) and KEY_ROOT (the prefix of the Control Plane's etcd keys).
 load_databases() {
   load_database_list || return
   load_database_details
@@ -185,7 +185,7 @@ require_valid_update() {
   if [[ -n "${down}" ]]; then
     removable=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done \
       | paste -sd ,) || return
-    # With --also, recover.sh would still wait for the host.
+    # recover.sh would still wait for a host that --also names, so suggest --replace instead.
     if is_run_by_recover_sh; then fix="${fix/--also/--replace}"; fi
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there${removable:+. Only if it is permanently lost, ${fix} ${removable}}"
@@ -197,14 +197,14 @@ require_valid_update() {
   require_registry_for_spec_images "${database}" "${request_file}"
 }
 
+# Succeeds if the operator has asked to cancel this database's running tasks, with --cancel-task.
 is_cancelling() {
   local database="$1"
   is_listed "${database}" "${OPTIONS['--cancel-task']:-}"
 }
 
-# Prints a line for each backup repository of each node. Its fields are the node, pgBackRest's number for the
-# repository, whether this host has an instance of the node, and the repository's location (an endpoint, or a path on
-# the host).
+# Prints a line for each backup repository of each node, with four fields: the node, pgBackRest's repository number,
+# whether this host has an instance of the node, and the location. The location is an endpoint or a path on the host.
 list_backup_repositories() {
   local entry="$1"
   jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
@@ -242,8 +242,8 @@ probe_database_state() {
   get_databases | jq -ner --arg id "${database}" '[input[] | select(.id == $id)][0] // {state: "absent"} | .state'
 }
 
-# Prints "ready" if every node in an update request has a primary on one of the hosts that the request gives it.
-# Otherwise prints the nodes that have no such primary.
+# Checks that each node in a database update request has a primary on one of the node's hosts in that request. Prints
+# "ready", or else the nodes without such a primary.
 probe_node_primaries() {
   local database="$1" request_file="$2"
   get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null

@@ -1,6 +1,6 @@
-# Builds an update request that changes nothing, from the API's description of a $database and its spec in etcd (the
-# input). The API's description alone is not enough: it omits secrets, and rounds 8589934592 bytes to 8.6GB, which the
-# API would then reject or treat as a change.
+# Builds a database update request that changes nothing. It combines the API's description ($database) with the spec in
+# etcd (the input). The API's description alone is not enough, because it omits secrets and rounds sizes. For example,
+# 8589934592 bytes become 8.6GB, which the API would reject or treat as a change.
 def complete($stored):
   if type == "object" and ($stored | type) == "object" then
     ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .

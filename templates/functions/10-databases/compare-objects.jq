@@ -1,8 +1,8 @@
 # Checks that a rebuilt node has the expected roles, settings and privileges, which each node's metadata lists as
 # `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
-# An object is expected to have the definition that the last backup saved for the lost node. If the backup saved none,
-# or the object has changed on a surviving node since then, the object is expected to match the node that the rebuilt
-# node was copied from.
+# Normally, each object should match the definition that the last backup saved for the lost node. The rebuilt node's
+# source node is the model instead in two cases: the backup saved no objects, or the object has since changed on a
+# surviving node.
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node | .metadata as $metadata | .saved_metadata as $saved_metadata

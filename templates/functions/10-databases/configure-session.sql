@@ -1,8 +1,7 @@
--- Runs at the start of every Postgres session that these scripts open, and overrides any of the database's own settings
--- that could interfere. In particular, a custom search path could let a user-defined function shadow a built-in one,
--- and so run as the superuser.
--- Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
--- applications, and those that repair application rows, still wait.
+-- Runs at the start of every Postgres session of these scripts, and overrides database settings that could interfere.
+-- For example, a custom search path could make the superuser call a user's function instead of a built-in one.
+-- Commits in this session do not wait for a synchronous standby, because that standby may be lost. Applications still
+-- wait for the standby, and so do the repairs of their rows.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SET ROLE NONE;
 SET search_path = pg_catalog, pg_temp;

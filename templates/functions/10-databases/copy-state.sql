@@ -4,9 +4,9 @@
 --   initialized_at   the Unix time of its initdb
 --   is_down          whether a subscription is down, which means that it has no worker
 --   has_failed       whether such a subscription has stopped in a step of the copy that Spock cannot retry
---   errors           if a subscription is down, the last three distinct errors in the Postgres log, except those that
---                    only follow from an earlier error. Spock and pg_restore quote the original error inside their
---                    own messages, so only the innermost error of a line is kept
+--   errors           if a subscription is down, the last three distinct errors in the Postgres log. Follow-on errors
+--                    are left out. Spock and pg_restore quote the original error inside their own messages, so only
+--                    the innermost error of a line is kept
 WITH down AS (
     SELECT sync_status FROM spock.sub_show_status() JOIN spock.subscription ON sub_name = subscription_name
     JOIN spock.local_sync_status ON sync_subid = sub_id AND sync_relname IS NULL WHERE status = 'down'),

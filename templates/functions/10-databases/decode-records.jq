@@ -1,8 +1,7 @@
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
 | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
 | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
@@ -14,5 +13,7 @@
   + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
       "set-up timelines verdicts" | . / " ")[]
     as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+# Ignore a quarantine whose saved creation time differs from the instance's. An instance that was removed and
+# added again has the same id, but must not inherit the old quarantine.
 | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
   | select($record.created_at == .created_at) | . + $record]

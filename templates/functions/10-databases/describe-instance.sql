@@ -1,7 +1,8 @@
--- Lists the objects that are not copied to a new node with the schema, such as roles, settings and privileges on the
--- database. Returns {OBJECT: {definition, sql}}. `definition` is only a hash, for comparing nodes, because the setting
--- of an application or an extension may be a secret. `sql` recreates the object on a new node. It is omitted where that
--- would be unsafe, for example for an application's or extension's setting, which may also be specific to one node.
+-- Lists the objects that copying the schema to a new node leaves out, such as roles, settings and database privileges.
+-- Returns {OBJECT: {definition, sql}}:
+--   definition   a hash for comparing nodes. The value itself is not returned, because a setting may be a secret
+--   sql          the statement that recreates the object on a new node. It is omitted where running it would be unsafe:
+--                for example, an application's or extension's setting may be meant for only one node
 WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
   roles AS (SELECT * FROM pg_roles WHERE rolname !~ '^pg_'),
   settings AS (

@@ -1,7 +1,6 @@
 # Prints one line about the progress of a Control Plane task. Reads the task's log and the result of
-# get_node_copy_progress. The line has the task's latest step, how much data each new node has received, and any further
-# figures in $amounts. The step is described only by the type of resource that it works on, because the log's own
-# messages can quote pgBackRest command lines.
+# get_node_copy_progress. The line has the latest step, the data that each new node has received, and the figures in
+# $amounts. The log's own messages are never printed, because they can quote pgBackRest command lines.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
     patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",
@@ -17,8 +16,8 @@ def describe_resource: {
     scale_service: "a Postgres service", network: "the database's network", job: "a backup schedule"
   }[sub(".*[.]"; "")] // .;
 
-# Describes the task's latest log entry, in words that a timestamp will follow. An update logs nothing while it
-# reads the state of every resource at its start, so that step gets its own description.
+# Describes the task's latest log entry. The caller appends a timestamp. A database update begins by inspecting
+# every resource, and logs nothing meanwhile, so that step gets its own description.
 def describe_step:
   if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
   elif .message == "refreshing current state" then "inspecting every instance since"

@@ -1,12 +1,13 @@
-# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
-# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
-# running. These functions delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
 
 # Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
 may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
+# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -32,8 +33,8 @@ list_local_instances() {
   done
 }
 
-# Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
-# an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
+# Warns about each instance on this host that is missing from the restored etcd data, and saves the warning in etcd.
+# Such an instance may have the newest commits, but it has no etcd user, so its node chooses a primary without it.
 warn_of_unknown_instances() {
   local instances unknown when scope instance warning
   instances=$(read_etcd_database_state | jq -c .instances)
@@ -51,6 +52,7 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
+# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -60,8 +62,8 @@ describe_unknown_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# Warns of the instances and databases that are deployed, but missing from the restored data. That is not an error,
-# because the recovery must continue either way. Verification compares them again when all hosts are back.
+# Warns about deployed instances and databases that are missing from the restored etcd data. This is only a warning,
+# because the recovery must continue either way. Verification repeats the check when all hosts are back.
 report_unknown_databases() {
   local unknown database advice
   warn_of_unknown_instances
@@ -97,8 +99,8 @@ Verification will show the remedy"
   fi
 }
 
-# Succeeds if a database seems to have been deleted after the backup: the restored backup lists it, but it is not
-# deployed, and its instances are stopped although no operator has stopped them.
+# Succeeds if a database in the restored backup seems to have been deleted since. Such a database is no longer deployed,
+# and all of its instances are stopped although no operator has stopped them.
 is_deleted_since_backup() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -11,10 +11,10 @@ include "expectations";
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
 def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-# Returns the replication sets that contain $table on a node. Spock puts a partitioned table into either `default`
-# or `default_insert_only`, depending on how it was created, so both count as `default` for such a table. The choice
-# does not matter, because rows replicate according to the sets of the partitions. The partitioned table must still
-# be in some set, or Spock does not copy its partitions to a new node.
+# Returns the replication sets that contain $table on a node. For a partitioned table, `default_insert_only` counts
+# as `default`. Spock picks either, depending on how the table was created, and rows replicate according to the
+# partitions' sets anyway. A partitioned table in no set at all is still a problem, because Spock would not copy
+# its partitions to a new node.
 def membership($table): . as $node_metadata | .tables[$table] | values
   | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
@@ -40,7 +40,7 @@ def table_drift: nodes as $node | .metadata[$node].tables as $tables | ($tables 
         + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
         + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
   + if .sets == [] then {text: "\($node) replicates \($table), which should be local to that node"}
-    elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have the filter in this statement"}
+    elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), so this statement uses the filter of another node"}
     else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
   + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
@@ -58,9 +58,9 @@ def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-# True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, the
-# subscriptions to and from that node get only the default sets. Another set is needed if the subscription had it at
-# the last backup. If the backup has no such information, the subscriptions between surviving nodes are the model.
+# True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, that
+# node's subscriptions get only the default sets, in both directions. The last backup shows which other sets a
+# subscription needs. Without such a backup, the subscriptions between surviving nodes are the model.
 def should_subscribe($node; $provider; $set):
   if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
     any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)

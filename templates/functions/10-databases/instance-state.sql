@@ -4,8 +4,8 @@
 --                separately, and so have the same timeline number but different WAL
 --   is_replaying whether it still has WAL to replay, and so may have more commits than it shows. `replay_wait` is the
 --                wait event of its startup process
---   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
---                a transaction that Spock applies keeps the commit time of the node where it originated
+--   commits      {XID: TIME} of the last 20 commits by transaction id, and the last 20 by time. These can differ,
+--                because a transaction that Spock applies keeps its commit time from the original node
 --   next_xid     the next transaction id
 --   replicas     the instances that stream from it
 --   slots        the number of its logical replication slots
@@ -22,8 +22,8 @@ WITH xids AS (
     (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
   place AS (
     SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
-  -- The control file keeps the old timeline for minutes after a switchover, but the name of the current WAL
-  -- segment already has the new timeline.
+  -- Also read the timeline from the name of the current WAL segment, because the control file keeps the old
+  -- timeline for minutes after a switchover.
   segment AS (
     SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
     FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name

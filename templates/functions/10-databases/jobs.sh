@@ -12,7 +12,7 @@ start_job() {
   while is_at_job_limit; do wait -n || true; done
   JOBS+=("${target}")
   (
-    # shellcheck disable=SC2064  # an error of bash drops local variables before it runs the trap
+    # shellcheck disable=SC2064  # expanded now, because after an error bash drops local variables before the trap runs
     trap "echo \$? 2>/dev/null >${job_directory@Q}/status" EXIT
     JOB_PID="${BASHPID}" SCRATCH="${job_directory}" "$@"
   ) &
@@ -25,8 +25,8 @@ is_at_job_limit() {
   ((running >= ${OPTIONS[--parallel]:-4}))
 }
 
-# Waits for all jobs, and exits if any has failed. A job's status 78 means "refused, and nothing has changed". Other
-# jobs may already have made changes, so the script turns that status into 75 (retry).
+# Waits for all background jobs, and exits if any has failed. A job's status 78 (refused, nothing changed) becomes 75
+# (try again), because other jobs may already have made changes.
 wait_for_jobs() {
   local database directory status failed='' result=75
   wait

@@ -1,7 +1,7 @@
-# Reads the result of read_etcd_database_state, and prints each instance's address and superuser certificates, in the
-# format of get_instance_credentials. The Control Plane has not saved those yet for an instance that a running update
-# has just created. Such an instance gets the address in its Patroni member key, and the certificates of another
-# instance of the same database, which are valid for it too.
+# Prints each instance's address and superuser certificates, in the format of get_instance_credentials. Reads the result
+# of read_etcd_database_state. The Control Plane saves these details only at the end of an update. Until then, a new
+# instance's address comes from its Patroni member key. Its certificates are borrowed from another instance of the same
+# database, because they are valid for both.
 .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
 | .["common.postgres_certs"] as $certificates
 | [.["database.instance"] // {} | to_entries[]

@@ -3,9 +3,10 @@
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a commit
-#                 needs only some of the standbys (quorum mode), any one may lack it, so only the primary is listed
-#   instances     its instances. Those with is_registered have a Patroni member key, so their Patroni can take the lead
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. In quorum mode,
+#                 any one standby may lack a commit, so only the primary is listed
+#   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
+#                 become the leader
 . as {$instances, $holds, patroni: $keys}
 | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
   | {$scope, $id, timeline: .value.timeline?}] as $members

@@ -1,5 +1,5 @@
-# Prints the hosts that a database update would wait for but that are not healthy, except those in $removed. Reads the
-# update request, the API's description of the database, and the API's list of hosts.
+# Prints the unhealthy hosts that would block a database update, except the hosts in $removed. Reads the update request,
+# the API's description of the database, and the API's list of hosts.
 include "natural-order";
 
 input as $request | input as $database | input as $hosts

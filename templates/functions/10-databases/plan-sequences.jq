@@ -1,6 +1,6 @@
-# Reads the nodes' metadata, and prints a line for each sequence on the rebuilt node that restore-sequence.sql can
-# restore automatically. That requires the last backup to have recorded the sequence. If the sequence was in use by
-# then, it must also supply the values of a column, because only those show how far the lost node advanced it later.
+# Prints a line for each sequence on the rebuilt node that restore-sequence.sql can restore automatically. Reads the
+# nodes' metadata. A sequence qualifies only if the last backup has recorded it. A sequence that was already in use must
+# also feed a column, because only that column's values show how far the lost node advanced it after the backup.
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node

@@ -1,13 +1,12 @@
 # Runs SQL on the Postgres instances of a database.
 
-# Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
-# through `run`.
+# Runs SQL statements on an instance, and prints their results. For statements that change anything, call this function
+# through `run`, so that they are logged.
 query_instance() { query_with_reconnect 30 "$@"; }
 
-# Like query_with_timeout, but if the instance is the one named in RECONNECT_TO, retries after a failed connection until
-# the deadline RECONNECT_UNTIL. Those variables are set only during a promotion, whose statements are safe to repeat.
-# The retries matter there, because a network that has just come back can drop connections for several seconds, and the
-# node accepts no writes until the statements have succeeded.
+# Like query_with_timeout, but retries failed connections to the instance RECONNECT_TO until the time RECONNECT_UNTIL.
+# Those variables are set only during a promotion, whose statements are safe to repeat. A network that has just come
+# back can drop connections for several seconds. Without retries, that would leave the promoted node read-only.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -60,14 +59,14 @@ ask_instance() {
   [[ "${answers}" == *'":{"result":'* ]] && jq -c '.[].result' <<<"${answers}"
 }
 
-# Exits because an instance has not answered a query. `undone` tells the operator what is left unfinished as a result.
+# Exits because an instance has not answered a query. The argument `undone` says what is left unfinished as a result.
 die_instance_query_failed() {
   local instance="$1" undone="$2"
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
 }
 
-# Waits until a Spock subscriber has applied everything that a provider has committed so far, or fails. `from` is the
-# provider's primary, and `to` is the subscriber's primary.
+# Waits until a Spock subscriber has applied everything that a provider has committed so far, or fails. The arguments
+# `from` and `to` are the primaries of the provider and of the subscriber.
 catch_up() {
   local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
   local position
@@ -77,6 +76,7 @@ catch_up() {
     probe_subscriber_reached_lsn "${database}" "${to}" "${database_name}" "${provider}" "${position}"
 }
 
+# Prints true once a subscriber has applied a provider's WAL up to the given position, and false until then.
 probe_subscriber_reached_lsn() {
   local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
   ask_instances 30 "${database}" "${database_name}" "${instance}" progress "${SQL_PROGRESS}" \
@@ -89,7 +89,7 @@ commit_empty_transaction() {
   local database="$1" instance="$2" database_name="$3"
   # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
   ask_instance "${database}" "${instance}" "${database_name}" "${SQL_COMMIT_EMPTY_TRANSACTION}" >/dev/null \
-    || true # retried while the task waits
+    || true # harmless, because this function is called again for as long as the task waits
 }
 
 # Prints a sentence that lists the database's open transactions, to be appended to a progress message. Prints nothing if
@@ -103,8 +103,8 @@ describe_open_transactions() {
 }
 
 # Flushes each instance's files to disk, and prints the instances where that has failed. The Control Plane never syncs
-# an instance's certificates, its patroni.yaml or pgBackRest's configuration, and Patroni cannot start if a power cut
-# leaves those files empty. This script has no shell on the other hosts, so it has Postgres run sync there.
+# an instance's certificates, patroni.yaml or pgBackRest configuration. A power cut could leave those files empty, and
+# Patroni could then not start. This script has no shell on the other hosts, so it makes Postgres run sync there.
 flush_instance_files() {
   local database="$1"
   local instances
@@ -114,8 +114,8 @@ flush_instance_files() {
     | jq -r '[to_entries[] | select(.value.flushed | not).key] | join(", ")'
 }
 
-# If a Control Plane task has completed, flushes the configuration files that it has written on each instance to disk.
-# An instance that does not answer only causes a warning, because the verification will report that instance.
+# After a successful Control Plane task, flushes each instance's new configuration files to disk. An instance that does
+# not answer only causes a warning, because verification will report that instance.
 flush_instance_files_after_task() {
   local database="$1"
   local unflushed

@@ -9,7 +9,7 @@
 --   recorded_lsn   the position according to spock.progress, which may belong to such an earlier node too
 --   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
 --   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
---   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
+--   received_until, received_at_least   an upper and a lower bound for that time. Both equal last_applied if known
 WITH applied AS (
     SELECT c.roident, max(c.timestamp) AS at
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,

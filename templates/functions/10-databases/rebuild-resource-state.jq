@@ -1,16 +1,16 @@
-# The Control Plane saves its list of a database's resources (the resource state) only at the end of a workflow, so a
-# cancelled workflow leaves that list out of date. This program reads the workflow's history, and prints the state that
-# the workflow would have saved had it failed at that point. Prints nothing if no resource has changed.
-# The history gives each step the resource state so far. The steps that were given the latest state ran in parallel, so
-# the results of all of them are applied to that state. A step without a result counts as failed: a resource that it was
-# creating or deleting may exist, and a resource that it was updating has to be updated again.
+# Reconstructs the Control Plane's list of a database's resources (the resource state) after a cancelled task. The
+# Control Plane saves that list only at the end of a task's workflow, so a cancellation leaves it out of date. Reads the
+# workflow's history, and prints the updated resource state. Prints nothing if no resource has changed.
+# In the history, each step comes with the resource state before it. The last steps share one such state, because they
+# ran in parallel, so all their results are applied to it. A step without a result counts as failed. If it was creating
+# or deleting a resource, that resource may exist. If it was updating a resource, the update must be repeated.
 def decode: @base64d | fromjson;
 
 def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path
   | if $change.type == "delete" then delpaths([$path]) else setpath($path; $change.resource) end;
 
-# Marks the resource of an unfinished workflow step as failed. A step that only waits for a sync event is skipped:
-# if it were marked as failed, the next update would begin by repeating the wait, which would never end.
+# Marks the resource of an unfinished workflow step as failed. A wait for a sync event is not marked, because the
+# next database update would then begin by repeating that wait, and would hang.
 def as_failed: select(.type != "delete" and .resource.identifier.type != "database.wait_for_sync_event")
   | .resource += {error: "plan-recovery: its task was cancelled", needs_recreate: (.type == "create")};
 

@@ -5,10 +5,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -49,8 +49,8 @@ get_record() {
 
 get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
 
-# Prints the directory that contains an instance's pgdata/ on its host. Fails if etcd does not answer. If the creation
-# of the instance was interrupted, etcd may have no directory for it, and the default below DATA_DIR is printed.
+# Prints the directory that contains an instance's pgdata/ on its host. Fails if etcd does not answer. Falls back to the
+# default directory below DATA_DIR, because etcd may list none for an instance whose creation was interrupted.
 get_instance_directory() {
   local database="$1" instance="$2"
   get_control_plane_etcd_value "/resource_state/${database}" \

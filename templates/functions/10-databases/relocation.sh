@@ -1,7 +1,7 @@
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-# Exits unless this host's new address, if it has moved, belongs to no other host. The address can be taken because
-# another host has moved to it, or has been added to the cluster with it.
+# Exits unless this host's new address, if it has moved, belongs to no other host. Another host may have moved to that
+# address, or may have joined the cluster with it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -32,7 +32,8 @@ update_all_patroni_addresses() {
   done <<<"${files}"
 }
 
-# Corrects the addresses of one instance. A marker file exists until its restart, so that a rerun still restarts it.
+# Corrects the addresses in one instance's patroni.yaml, and restarts the instance. A marker file remembers that the
+# restart is still due, in case the script is interrupted.
 update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
@@ -64,6 +65,7 @@ is_client_config_outdated() {
   [[ -n "${corrected}" ]]
 }
 
+# Writes the servers' new addresses into this client host's Control Plane configuration.
 update_client_etcd_endpoints() {
   local corrected
   corrected=$(get_corrected_client_config)

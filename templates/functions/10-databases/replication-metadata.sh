@@ -32,8 +32,8 @@ store_node_metadata_in_etcd() {
 }
 
 # Reads the nodes' current replication metadata, and adds the metadata that the last backup saved. Prints {metadata,
-# saved_metadata, rebuilt}. If a node was restored from pgBackRest, the caller must pass its name as `rebuilt`. Such a
-# node keeps its Postgres system identifier, and so would otherwise look like a node that has survived.
+# saved_metadata, rebuilt}. The argument `rebuilt` must name any node that was restored from pgBackRest. Such a node
+# keeps its Postgres system identifier, and so would otherwise look like a surviving node.
 add_saved_metadata() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_saved_node_metadata "${database}" </dev/null; } \

@@ -1,10 +1,10 @@
 -- Defines `run_as_owner`, which runs a statement on an application's table with the privileges of the table's owner.
 -- Even planning such a statement can call functions that the owner wrote, and those must not run as the superuser.
--- The statement runs inside the refresh of a materialized view. Postgres runs a refresh as the view's owner, in the
--- same security-restricted mode in which Spock applies changes, so the owner's functions can neither switch roles nor
--- leave anything behind in the session.
--- All statements in one transaction share that view, so they must return the same columns, and the transaction must
--- call `close_sandbox` after the last of them.
+-- The statement runs inside the refresh of a materialized view, because Postgres runs a refresh as the view's owner. A
+-- refresh is also security-restricted, as Spock's apply worker is. So the owner's functions can neither switch roles
+-- nor leave anything behind in the session.
+-- All statements in one transaction share that view, so they must return the same columns. After the last statement,
+-- the transaction must call `close_sandbox`.
 -- Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which are never committed
 SET session_replication_role = replica;
 CREATE FUNCTION pg_temp.open_sandbox(columns text) RETURNS void LANGUAGE plpgsql AS $$
@@ -30,8 +30,8 @@ CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement 
 LANGUAGE plpgsql AS $$
 DECLARE owner regrole; needs_bypass boolean; paths text[];
 BEGIN
-  -- Functions written by the table's owner run with the default search path, as they do under Spock. If the owner
-  -- is a superuser, the statement itself is parsed without that path, so that no other user can shadow a built-in.
+  -- The owner's functions run with the default search path, as they do under Spock. If the owner is a superuser,
+  -- the statement itself is parsed with only pg_catalog and pg_temp, so that no other user can replace a built-in.
   SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
     ARRAY[CASE WHEN rolsuper THEN 'pg_catalog, pg_temp' ELSE usual END, usual] INTO owner, needs_bypass, paths
   FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings,

@@ -26,8 +26,8 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
-# Waits for a task for as long as it makes progress, and exits if there has been none for DEADLINE_TASK seconds. The
-# optional watcher is a function that is called at each progress report, and may exit the script.
+# Waits for a Control Plane task. Exits if the task makes no progress for DEADLINE_TASK seconds. The optional argument
+# `watcher` names a function to call at each progress report. That function may exit the script.
 wait_for_task() {
   local description="$1" path="$2" database="${3:-}" watcher="${4:-true}"
   local period remedy="cancel it with GET ${path}/cancel"
@@ -40,8 +40,8 @@ wait_for_task() {
   debug "The Control Plane ran ${description} ${period}"
 }
 
-# Polls a task until it finishes. Fails if the task stalls, and describes its state in LAST_STATE. Also fails after a
-# day, because a new node that never catches up with a busy source node would appear to make progress forever.
+# Polls a Control Plane task until it finishes. If the task stalls, fails and describes its state in LAST_STATE. Also
+# fails after a day: a new node that never catches up with a busy source node would seem to make progress forever.
 follow_task() {
   local description="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5 limit=$((DEADLINE_TASK * WAIT_FACTOR))
@@ -51,8 +51,8 @@ follow_task() {
     elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= next_report || elapsed - progressed >= limit)); then
       if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
-      # Count a progress line as progress only if it has never appeared before. Comparing it with the previous line is
-      # not enough: a figure is omitted whenever its query fails, so even the lines of a stalled task can vary.
+      # The task has advanced only if this status line has never appeared before. A mere change from the previous line
+      # proves nothing, because a figure drops out of the line whenever its query fails.
       if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
         earlier_samples+=("${progress}")
         progressed="${elapsed}"
@@ -148,13 +148,13 @@ describe_backup_progress() {
   if [[ "${megabytes}" != 'null' ]]; then echo "${megabytes} MB backed up"; fi
 }
 
-# Prints how much pgBackRest has restored. Postgres is not running yet and cannot be asked, so this measures the
-# instance's directory, which works only if the instance is on this host.
+# Prints how much pgBackRest has restored. Postgres is not running yet, so this measures the instance's directory.
+# Prints nothing if the instance is on another host.
 describe_restore_progress() {
   local database="$1"
   local instance size
   instance=$(get_database "${database}" | jq -er '.instances[0].id') || return 0
-  # du fails if a file vanishes.
+  # Ignore a failure, because du fails whenever a file vanishes while it is counting.
   size=$(with_timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true
   if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
@@ -183,8 +183,8 @@ unblock_copy_with_empty_commits() {
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}" || return; done
 }
 
-# The base backup for a new replica begins with a checkpoint that Postgres spreads over as much as 13 minutes, during
-# which the task would look stalled. This function completes that checkpoint at once.
+# Completes the checkpoint at the start of a new replica's base backup at once. Postgres would otherwise spread that
+# checkpoint over as much as 13 minutes, and the Control Plane's task would look stalled.
 speed_up_base_backup_checkpoint() {
   local database="$1"
   local primaries
@@ -194,8 +194,8 @@ speed_up_base_backup_checkpoint() {
   ask_instances 30 "${database}" postgres "${primaries}" result "${SQL_FINISH_CHECKPOINT}" >/dev/null
 }
 
-# Exits unless the task that wait_for_task saw finish has succeeded. The API reports most errors only in the task's
-# result, not in its response to the request.
+# Exits unless the task that was last waited for has succeeded. The task's result has to be checked, because the API
+# does not report most errors in its response to the request.
 require_completed_task() {
   local description="$1"
   local failure
@@ -205,7 +205,7 @@ require_completed_task() {
   fi
 }
 
-# Prints finished or the status of an unfinished task, and saves the task to a file.
+# Prints the word `finished` if a Control Plane task has ended, or else its status. Also saves the task to a file.
 probe_task() {
   local path="$1" task_file="$2"
   api_get "${path}" >"${task_file}" \

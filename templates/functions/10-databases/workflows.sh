@@ -1,6 +1,6 @@
-# The Control Plane runs each task as a workflow, whose history it keeps in etcd. The task's result and the list of
-# resources that it has created are saved only in the workflow's last steps. These functions save both for a workflow
-# that crashed or was cancelled before it reached those steps.
+# Cleans up after a Control Plane task that has crashed or was cancelled. Each task runs as a workflow, whose history is
+# kept in etcd. Only the workflow's last steps save the task's result and the list of resources that it has created. If
+# those steps never ran, these functions save both instead.
 
 # Prints the etcd key of the task at an API path, such as /v1/databases/ID/tasks/TASK.
 get_task_key() {
@@ -18,8 +18,8 @@ get_task_workflow() {
   get_control_plane_etcd_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
 }
 
-# Succeeds if the task's workflow has ended. Also returns failure if etcd does not answer, which is harmless because the
-# caller keeps waiting and checks again.
+# Succeeds if the workflow behind a Control Plane task has ended. If etcd does not answer, the result is "not ended".
+# That is harmless, because the caller keeps waiting and checks again.
 has_workflow_ended() {
   local path="$1"
   local workflow entry

@@ -1,7 +1,7 @@
--- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has applied. If this
--- provider has replaced an earlier node, the subscriber's `position` may be an LSN in that node's WAL. So the slot is
--- never advanced beyond the commit with the timestamp `time`. Spock converts a time to an LSN by reading the WAL until
--- it finds a later commit, so an empty transaction is committed first.
+-- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has applied. The
+-- parameters `position` and `time` are that commit's LSN and timestamp. The timestamp limits the advance, because the
+-- LSN may come from an earlier node that this provider has replaced. An empty transaction is committed first, because
+-- Spock can convert a time to an LSN only if the WAL has a later commit.
 -- Writes: an empty transaction, and pg_replication_slot_advance
 BEGIN;
 SELECT pg_current_xact_id();

@@ -5,7 +5,7 @@
 #   forked_after      the time of the last commit that both have, or null if the fork is older than the listed commits
 #   own, received     how many commits only this instance has: those made on it, and those from other Spock nodes
 #   is_complete       false if there may be more such commits than were counted
-# Both instances go on using the same transaction ids after a fork, so two commits match only if their times do too.
+# After a fork, both instances use the same transaction ids for different commits. So a match also needs equal times.
 def agrees($mine; $theirs):
   $mine and $theirs and ($mine[0] == $theirs[0] or $mine[0] == null or $theirs[0] == null);
 def count(condition): [.[] | select(condition)[0] | values] | unique | length;
@@ -13,9 +13,8 @@ def count(condition): [.[] | select(condition)[0] | values] | unique | length;
 map_values(.commits | values) | select(length == 2) | keys as [$a, $b] | . as $commits
 | $commits[$a].shared_range as $of_a | $commits[$b].shared_range as $of_b
 
-# Take the lowest transaction id on which the two instances disagree as the fork. That id may belong to a
-# transaction that was still open at the fork, and both instances may have commits with higher ids. So those are
-# compared too.
+# The fork is taken to be the lowest transaction id on which the two instances disagree. That transaction may have
+# been open for a while at the fork, so higher ids can still be shared commits. Those are compared too.
 | ([$of_a + $of_b | keys_unsorted[] | select(agrees($of_a[.]; $of_b[.]) | not) | tonumber]
   | min // infinite) as $fork
 | any($of_a | keys_unsorted[]; tonumber < $fork) as $is_fork_listed

@@ -1,5 +1,5 @@
-# After a replica of $node has been promoted, compares its commits with those that the subscriber $peer had received
-# from the old primary. Reads what was saved in etcd about the promotion, and then the replication progress of $peer.
+# Compares a newly promoted primary of $node with its subscriber $peer, to find which of the old primary's commits each
+# one has. Reads etcd's record of the promotion, and then the replication progress of $peer.
 # The result includes:
 #   is_ahead   whether $peer has received commits from the old primary that the promoted primary lacks
 #   time       the time of the last commit that both have, or null if $peer has applied none recently

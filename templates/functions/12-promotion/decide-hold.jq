@@ -1,10 +1,11 @@
-# Decides whether a held node can get a primary, and which instance that is. Promoting an instance that is behind would
-# make Patroni rewind the others and discard their newer commits. So the winner must have the latest commits of every
-# other instance. The node waits for an absent instance, except in three cases: its host is destroyed, the operator has
-# given --promote, or its host is fenced and a survivor has all the WAL that the old primary had reported to etcd.
-# Reads the node, and then the results of querying its instances and of looking for servers that still run the old
-# cluster. Prints the node with the first `outcome` that applies from the list at the end. `missing` has the instances
-# that cause the outcome. $named is the value of --promote.
+# Decides whether a held node can get a primary, and which instance to promote. That instance must have the latest
+# commits of every other instance, because Patroni rewinds the others and discards their newer commits.
+# The node waits for an absent instance, unless one of these is true:
+#   - the instance's host is destroyed
+#   - the operator has given --promote, whose value is $named
+#   - the host is fenced, and a survivor has all the WAL that the old primary had reported to etcd
+# Reads the node, its instances' answers, and the list of servers that still run the old cluster. Prints the node with
+# an `outcome`: the first match in the list at the end of this program. `missing` lists the instances that cause it.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
@@ -25,7 +26,7 @@ def has_published_commits($node):
 
 # The input is a candidate for promotion. Lists the other running instances that may have commits which the
 # candidate lacks. Promoting the candidate would discard those commits.
-def list_outdated($answered; $others): . as $winner
+def list_instances_with_extra_commits($answered; $others): . as $winner
   | [($answered[] | select(.id != $winner.id and $winner["contains:\(.id)"] != true)),
     ($others[] | select(.is_registered))];
 
@@ -57,16 +58,15 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 # Choose the instance to promote. That is the one that --promote names, if any. Otherwise it is the most advanced
 # instance that has the commits of all the other running instances.
 | [$answered[] | select($chosen == null or .id == $chosen.id)
-  | {winner: ., outdated: list_outdated($answered; $others)}] as $candidates
+  | {winner: ., outdated: list_instances_with_extra_commits($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best
 
-# $is_uncompared is true if a query that compares the commits of two instances has failed. The caller then tries
-# again, rather than asking the operator to choose or setting an instance's data aside.
+# $is_uncompared is true if a query to compare two instances has failed. The caller then retries, so that a failed
+# query never forces the operator to choose, or sets an instance's data aside.
 | any($answered[] as $one | $answered[] | select(.id != $one.id and .state.commits) | . as $other
   | $one | has("contains:\($other.id)"); not) as $is_uncompared
 
-# $complete is an instance that has the commits of all others that have answered, so it can be suggested for
-# --promote.
+# $complete is the instance to suggest for --promote. It has the commits of every other instance that has answered.
 | ($candidates | map(select(all(.outdated[]; is_comparable | not)))[0].winner.id) as $complete
 
 | $node + {$answered, $returning, $complete, old_cluster: $answers.old_cluster}

@@ -1,7 +1,8 @@
 # Tells the operator how to choose a primary among the diverged instances of a node. Reads the result of decide-hold.jq,
-# and then those of compare-commits.jq. A higher timeline or WAL position does not mean that an instance has more of the
-# application's commits. So an instance is recommended only if it has every commit that was made on the others.
-# $control_host is the host from which the scripts can stop any instance. It is empty on systemd, where there is none.
+# and then the results of compare-commits.jq. An instance is recommended only if it has every commit that was made on
+# the others. A higher timeline or WAL position is not enough, because it does not imply more application commits.
+# $control_host is the host from which the scripts can stop any instance. systemd has no such host, so there it is
+# empty.
 def time: if . == null then "an unknown time" else floor | todate end;
 def commits($count): "\($count) commit\(if $count == 1 then "" else "s" end)";
 def describe_fork: "forked after \(.forked_after | time), "

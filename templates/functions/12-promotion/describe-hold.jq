@@ -1,6 +1,6 @@
-# Reads the result of decide-hold.jq, which says whether a node without a primary can get one. Prints messages for the
-# operator: which instance is promoted, or why the node stays read-only and what to do next. --replace is suggested only
-# for the hosts in $replaceable, which are not known to be up. describe-choice.jq describes the outcome `diverged`.
+# Tells the operator which instance of a held node is promoted, or why the node stays read-only and what to do next.
+# Reads the result of decide-hold.jq. --replace is suggested only for the hosts in $replaceable, because the others are
+# known to be up. The outcome `diverged` is left to describe-choice.jq.
 def names: map("\(.id) on \(.host)") | join(", ");
 def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "

@@ -1,6 +1,7 @@
 # Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
 # script, and of every script that starts it.
 
+# Tells the operator, for the confirmation prompt, that an instance of each held node may be promoted.
 announce_held_nodes() {
   local holds="$1"
   local scope
@@ -13,8 +14,8 @@ announce_held_node() {
   announce_planned_effect "${scope}" promotes-most-advanced 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
 }
 
-# If a replica is to be promoted while other instances of its node are absent or have diverged, tells the operator that
-# the new primary will lack any commits that only those instances have.
+# Warns the operator that a promotion leaves out absent or diverged instances. The new primary will lack any commits
+# that only those instances have.
 announce_promotion_data_loss() {
   local decision="$1"
   local line
@@ -24,6 +25,7 @@ announce_promotion_data_loss() {
   announce_planned_effects "${line}"
 }
 
+# Tells the operator, for the confirmation prompt, which promoted nodes still have to resume replication.
 announce_unfinished_promotions() {
   local keys key scope
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
@@ -34,6 +36,7 @@ announce_unfinished_promotions() {
   if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
 }
 
+# Tells the operator, for the confirmation prompt, everything that the promote script may do when it runs on this host.
 announce_pending_promotions() {
   local records="$1"
   local holds chosen scope rejoining

@@ -1,6 +1,6 @@
--- Returns the reason why this replica's Spock slots cannot be renamed before its promotion, or an empty string.
--- Renaming means copying and dropping a slot, and Postgres refuses to drop one that is in use or that it synchronizes
--- itself.
+-- Returns the reason why this replica's Spock slots cannot be renamed before its promotion, or an empty string. A slot
+-- is renamed by copying it and dropping the original. Postgres cannot drop a slot that is in use, or that it
+-- synchronizes from the primary.
 SELECT to_jsonb(coalesce(
   (SELECT 'it runs Spock ' || extversion FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'),
   (SELECT 'Postgres synchronizes them' FROM pg_replication_slots AS slot

@@ -1,5 +1,5 @@
--- Returns whether this node has committed a local transaction, as opposed to a replicated one, later than the time
--- `after` and no later than `before`.
+-- Returns whether this node has made a commit of its own between the parameters `after` (exclusive) and `before`
+-- (inclusive). Commits that were replicated from other nodes do not count.
 SELECT to_jsonb(count(*) > 0) AS has_own_commits
 FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
   generate_series(greatest(next - 1000000, 3), next) AS id,

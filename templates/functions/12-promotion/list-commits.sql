@@ -1,12 +1,12 @@
 -- Lists this instance's commits, so that compare-commits.jq can find where the histories of two instances have forked.
--- `until` is the lower of the two instances' next transaction ids, so that both list the same range of ids.
+-- The parameter `until` is the lower of their next transaction ids, so that both instances list the same range of ids.
 --   shared_range   {XID: [TIME, IS_OWN]} for the 100,000 ids below `until`. TIME is null for a commit that has no
 --                  timestamp, as happens to some of Spock's own commits in WAL replay
---   later          how many commits it has from `until` on, which the other instance cannot have. At most two million
---                  ids are read, and `is_complete` says whether that was all of them
--- IS_OWN is false for a commit that Spock has applied from another node, because that node still has the commit.
--- Commits are counted by their distinct times, because the subtransactions of one commit have several ids but a single
--- time.
+--   later          how many commits have an id of `until` or higher. The other instance cannot have those. At most two
+--                  million ids are read, and `is_complete` says whether that was all of them
+-- IS_OWN is false for a commit that Spock has applied from another node. Such a commit is safe, because that node has
+-- it.
+-- Commits are counted by their distinct times, because the subtransactions of one commit have several ids but one time.
 WITH bounds AS (
     SELECT :'until'::bigint AS until, pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next),
   commits AS (

@@ -1,7 +1,7 @@
-# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state, and prints the held
-# nodes, the quarantined instances on $host, and the nodes whose unfinished promotion can continue. A promotion can
-# continue if the new primary still has to be prepared for writes. It can also continue if a subscriber that has not
-# been compared with the new primary yet now has a primary of its own, or has been removed from the database.
+# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the held
+# nodes, the quarantined instances on $host, and each node with an unfinished promotion where one of these is true:
+#   - the new primary still has to be prepared for writes
+#   - a subscriber still has to be compared with the new primary, and now has a primary itself or has been removed
 . as {$instances, patroni: $keys}
 | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
 (.holds | keys[]), (.quarantine[] | select(.host == $host).id),

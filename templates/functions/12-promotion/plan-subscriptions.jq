@@ -1,6 +1,6 @@
 # Finds the subscribers (peers) that can resume replication from a promoted node now. Reads the result of
-# read_etcd_database_state, the API's description of a database, and the replication metadata that each of its primaries
-# has returned. Prints these lines:
+# read_etcd_database_state, the API's description of a database, and its primaries' replication metadata. Prints these
+# lines:
 #   1      the nodes to wait for: those that have not answered, but are promoted or have an instance on $host
 #   2      the primaries that have answered
 #   3      the promoted nodes and their peers that have not answered, or `-`

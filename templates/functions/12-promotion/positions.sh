@@ -1,10 +1,10 @@
 # Keeps a promoted node from applying replicated transactions twice.
 #
-# Problem: WAL replay does not advance a subscription's replication origin. On a replica, and after a crash, the origin
-# is therefore too low, and Spock resumes at the provider's slot, which may be behind what the node has applied.
+# Problem: WAL replay does not advance a subscription's replication origin, so the origin is too low on a replica or
+# after a crash. Spock then resumes at the provider's slot, and may receive commits that the node has already applied.
 # Rule: if the provider is up, its slot is advanced before the promotion. Otherwise the subscription's origin is
 # advanced after the promotion.
-# Reason: either change makes replication resume after the last applied commit, provided that it is made before Spock
+# Reason: with either change, replication resumes after the last applied commit. The change must be made before Spock
 # reconnects.
 
 # Advances each running provider's slot past the commits that the replica has already applied. This has to precede the
@@ -24,7 +24,7 @@ advance_provider_slots() {
     sql=$(sql_advance_slot slot="${slot}" position="${position}" time="${time}") || return
     statements+=("${leader}" advanced "${sql}")
   done <<<"${stale}"
-  ask_instances 5 "${database}" "${name}" "${statements[@]}" >/dev/null # only 5 s: a provider may be lost
+  ask_instances 5 "${database}" "${name}" "${statements[@]}" >/dev/null # waits only 5 s, because a provider may be lost
 }
 
 # On each given primary, advances the replication origin of every subscription whose provider is still down. The

@@ -1,7 +1,7 @@
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
-# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
+# Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
+# are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
 run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
@@ -14,6 +14,7 @@ resume_unfinished_promotions() {
   if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi
 }
 
+# Prints the etcd keys of all holds, quarantines and unfinished promotions.
 list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }

@@ -7,9 +7,9 @@
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Holds the nodes with replicas that the restore plan considers unsafe to promote. If the plan's rule is `hold-all`,
-# that is all of them. If it is `keep-primaries`, a node is held unless the plan lists its primary's host as still
-# running.
+# Holds each node with replicas in which a promotion would be unsafe. The restore plan's rule decides which nodes:
+#   hold-all         every node with replicas
+#   keep-primaries   the same, except where the restore plan lists the primary's host as still running
 block_unsafe_promotions() {
   local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
   lost_hosts="${lost_hosts// /,}"
@@ -37,9 +37,9 @@ record_restored_leaders() {
 }
 
 # Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
-# records which hosts are fenced, so that a replica that has caught up can later be promoted without waiting for them,
-# as in an ordinary failover. If Patroni is paused, no host is recorded as fenced: a paused Patroni does not demote its
-# primary, so only the operator can confirm that the primary is gone.
+# records which hosts are fenced, so that an up-to-date replica can later be promoted without waiting for those hosts.
+# If Patroni is paused, no host is recorded as fenced. A paused Patroni does not demote its primary, so only the
+# operator can confirm that the primary is gone.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -62,9 +62,9 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
-# Clears a held node's list of fenced hosts, so that its promotion waits for the instances on those hosts too. The old
-# cluster has turned out to be running, so they may have newer commits than a replica that had caught up before.
-wait_for_fenced_instances() {
+# Makes a held node wait for the instances on its fenced hosts too, by clearing its list of fenced hosts. Call this if
+# the old cluster turns out to be running, because those instances may then have gained newer commits.
+make_hold_wait_for_fenced_hosts() {
   local scope="$1" decision="$2"
   local record
   record=$(jq -c 'select(.fenced != []) | {fenced: [], was_paused}' <<<"${decision}")
@@ -72,17 +72,16 @@ wait_for_fenced_instances() {
   if [[ -n "${record}" ]]; then run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"; fi
 }
 
-# Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
-# etcd is down.
+# Records in a local file that a node is held, so that triage.sh and watch.sh can report the hold even without etcd.
 write_promotion_hold_file() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
   run touch -- "plan-recovery/holds/${scope}"
 }
 
-# Promotes an instance of a held node, by writing the instance's name to Patroni's leader key. The etcd transaction
-# changes nothing if a script on another host has just promoted an instance of that node. The caller does not need to
-# know: it goes on to read the leader key, and prepares whichever instance that names.
+# Promotes an instance of a held node, by writing the instance's name to Patroni's leader key. If a script on another
+# host has just promoted an instance of that node, the key is left unchanged. That is harmless, because the caller goes
+# on to prepare whichever instance the leader key names.
 set_patroni_leader_key() {
   local scope="$1" instance="$2"
   # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
@@ -96,8 +95,8 @@ END
   delete_promotion_hold_record "${scope}"
 }
 
-# Deletes the keys and the file that block promotions in a node. This is for a node that has a primary again or no
-# longer exists, so nothing is promoted.
+# Deletes the etcd keys and the file of a hold that is no longer needed, without promoting anything. Call this for a
+# node that has a primary again or no longer exists.
 remove_stale_promotion_hold() {
   local scope="$1"
   local leader
@@ -117,6 +116,7 @@ remove_holds_of_dropped_nodes() {
   done
 }
 
+# Deletes the etcd key and the local file that record a node's hold. Patroni's leader key is not touched.
 delete_promotion_hold_record() {
   local scope="$1"
   # Change: etcdctl del plan-recovery/holds/<node>
@@ -130,9 +130,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files in
-# plan-recovery/holds/ can still list a hold that another host has ended. If a rollback has stopped instances, those
-# files are read too, because they list the nodes that will be held again when the instances start.
+# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ can
+# list a hold that another host has ended. After a rollback has stopped instances, those files count too. They then list
+# the nodes that will be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -149,8 +149,7 @@ list_promotion_hold_files() {
   done
 }
 
-# Prints a database node's instances and Patroni state as JSON. Prints nothing unless the node's promotion is blocked by
-# a hold, and the node has at least one instance.
+# Prints a held node's instances and Patroni state as JSON. Prints nothing if the node is not held or has no instances.
 get_held_node() {
   local scope="$1"
   get_nodes_with_replicas \

@@ -1,9 +1,9 @@
 # Ends a promotion hold by making the most advanced instance the primary.
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. If
-# an instance cannot be queried, the node stays held, with two exceptions: the instance's host is fenced and a surviving
-# instance had caught up, or the operator decides to go on without the instance.
+# Rule: the instances are queried, and the one with the latest commits of all the others is promoted. If an instance
+# cannot be queried, the node stays held. The operator can choose to go on without that instance. The scripts also go on
+# if its host is fenced and a surviving instance had caught up.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
 
@@ -21,15 +21,15 @@ lift_promotion_holds() {
     promote_held_nodes_when_ready "${scopes}"
     wait
     records=$(read_etcd_database_state)
-    # Let quarantined instances rejoin only if no new primary still has default_transaction_read_only on. A replica that
-    # Patroni copies from such a primary would inherit the setting.
+    # Keep the quarantined instances out while any new primary still has default_transaction_read_only on. A replica
+    # that Patroni copies from such a primary would inherit the setting.
     if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then release_quarantined_instances "${records}"; fi
   fi
   finish_promotions "${records}"
 }
 
-# Polls the held nodes in turn until each is promoted or has to stay held, so that a slow node does not delay the
-# others. A node's instances are queried immediately before its promotion, so the decision never rests on old answers.
+# Promotes an instance of each held node as soon as that is safe, or decides that the node stays held. The nodes are
+# polled in turn, so that a slow node does not delay the others. Each decision uses fresh answers from the instances.
 promote_held_nodes_when_ready() {
   local scopes="$1"
   local scope decision fields outcome may_settle old_cluster waiting deadline next_report
@@ -54,7 +54,7 @@ promote_held_nodes_when_ready() {
           old_cluster=$(jq -r .old_cluster <<<"${decision}")
           record_event split-brain hosts="${old_cluster}"
           # Rarely: the old cluster is running
-          wait_for_fenced_instances "${scope}" "${decision}"
+          make_hold_wait_for_fenced_hosts "${scope}" "${decision}"
           HELD_NODES+=("${scope}")
           ;;
         *) HELD_NODES+=("${scope}") ;;
@@ -77,8 +77,8 @@ list_pending_promotions() {
   { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u | sort -V
 }
 
-# Queries the instances of a node whose promotion is blocked by a hold, and decides whether one can be promoted. Prints
-# the decision as JSON: see jq_decide_hold. The outcome is `lifted` if the node is no longer held, or no longer exists.
+# Queries a held node's instances, and decides whether one of them can be promoted. Prints the decision as JSON: see
+# jq_decide_hold. The outcome is `lifted` if the node is no longer held, or no longer exists.
 decide_held_node_promotion() {
   local scope="$1"
   local node answers
@@ -96,8 +96,8 @@ decide_held_node_promotion() {
     <<<"${node} ${answers}"
 }
 
-# Prints, as JSON, the servers that are, or may be, running the old cluster. A node may have a primary there, and a promotion here
-# would give it a second one.
+# Prints, as JSON, the servers that are or may be running the old etcd cluster. A database node may have a primary in
+# that cluster, so a promotion in the restored cluster could give the node a second primary.
 describe_old_cluster() {
   local voters found serving unknown
   voters=$(retry_once list_voting_members | cut -d ' ' -f 1) || die_etcd_unreadable
@@ -107,10 +107,10 @@ describe_old_cluster() {
   echo "{\"old_cluster\": {\"serving\": \"${serving}\", \"unknown\": \"${unknown}\"}}"
 }
 
-# Gathers the facts that decide which instance of a held node to promote, and prints them as JSON. For a stopped
-# instance, that is whether its data is on this host. For a running instance, it is its state, and whether it has the
-# latest commits of each other running instance. Comparing LSNs would not be enough: after a failover, two instances may
-# have written different WAL up to the same LSN.
+# Prints, as JSON, the facts needed to choose which instance of a held node to promote:
+#   - for a stopped instance, whether its data is on this host
+#   - for a running instance, its state, and whether it has the latest commits of each other running instance
+# Comparing LSNs would not be enough: after a failover, two instances may have different WAL up to the same LSN.
 query_held_node_instances() {
   local database="$1" node="$2"
   local listing id host is_registered running='' directory sql states commits others description
@@ -203,4 +203,5 @@ report_promotion_decision() {
     <<<"${decision}" | while IFS= read -r line; do info "${line}"; done
 }
 
+# Prints the host's name if the operator may be advised to remove it, because it is not known to be up.
 print_host_if_removable() { print_host_removal_advice "$1" "$1"; }

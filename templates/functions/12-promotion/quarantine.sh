@@ -7,17 +7,17 @@
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves `record` in etcd, which is
-# {timeline, position, history} and says where the WAL of the node's primary ends. Before the instance may rejoin, its
-# own WAL is checked for commits beyond that point.
+# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves in etcd where the WAL of
+# the node's primary ends, from the argument `record`: {timeline, position, history}. Before the instance may rejoin,
+# its own WAL is checked for commits beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # An instance that lacks its etcd role is already quarantined. Keep the WAL position that was saved then: it is lower,
-  # so the later search for commits that the primary lacks covers more WAL.
+  # An instance without its etcd role is already quarantined, so keep the WAL position that was saved the first time.
+  # That position is lower, so the later check for extra commits reads more of the instance's WAL.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -38,9 +38,9 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# For a node whose primary has survived, quarantines the replicas that are on lost hosts. This is a precaution: if a
-# partition cut this host off before the other servers failed, one of those replicas may have been promoted, and the
-# restored etcd data would not show that.
+# Quarantines the replicas on lost hosts, for a node whose primary has survived. This is a precaution against a network
+# partition that cut this host off before the other servers failed. One of those replicas may then have been promoted,
+# and the restored etcd data would not show it.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -62,6 +62,7 @@ quarantine_running_instance() {
     gone probe_patroni_member_key "${scope}" "${id}"
 }
 
+# Prints an instance's Patroni member key, or `gone` if its Patroni is no longer registered in etcd.
 probe_patroni_member_key() {
   local scope="$1" instance="$2"
   local key
@@ -106,8 +107,8 @@ move_diverged_pgdata_aside() {
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
-    # The commits that the new primary lacks all came from other Spock nodes, so no warning about lost rows is saved.
-    # record_skipped_commits detects whether the new primary has received them since.
+    # Save no warning about lost rows, because all the extra commits came from other Spock nodes, which still have them.
+    # record_skipped_commits checks whether the new primary has received them since.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   elif [[ "${verdict}" == 'own' ]]; then
     warn_and_record_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"

@@ -1,6 +1,6 @@
--- Lets a subscriber resume replication after a promotion, by renaming its slot from the temporary name
--- plan_recovery_PEER back to `slot`, the name that the subscriber connects to. The temporary slot is dropped without a
--- copy if `slot` is empty, or if Postgres has invalidated it for retaining too much WAL.
+-- Lets a subscriber resume replication after a promotion, by giving its slot the normal name back. The parameter `slot`
+-- is that name, and plan_recovery_PEER is the temporary name. The slot is simply dropped if the parameter is empty, or
+-- if Postgres has invalidated the slot for retaining too much WAL.
 -- Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
 WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'

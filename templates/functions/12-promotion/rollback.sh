@@ -25,7 +25,7 @@ select_instances_to_stop() {
 }
 
 # Exits unless each instance that Patroni could wrongly promote after the rollback can be stopped, or is confirmed as
-# stopped. The operator confirms that with --stopped.
+# stopped. The operator confirms a stopped instance with --stopped.
 require_stoppable_instances() {
   local scope instance host
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
@@ -35,6 +35,7 @@ require_stoppable_instances() {
   done <<<"${OUTDATED}"
 }
 
+# Stops the instances in OUTDATED, which Patroni could wrongly promote after a rollback.
 stop_outdated_instances() {
   local scope instance host
   run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # saved for a rerun, when the restored etcd is gone
@@ -47,8 +48,8 @@ stop_outdated_instances() {
   done <<<"${OUTDATED}"
 }
 
-# Deletes this host's files in plan-recovery/holds/, which list the held nodes, because a rollback discards the holds in
-# etcd. A node's file is kept if the rollback has stopped one of its instances, because that node will be held again.
+# Deletes this host's list of held nodes (the files in plan-recovery/holds/), because a rollback discards the holds in
+# etcd. If the rollback has stopped an instance of a node, that node's file stays, because it will be held again.
 delete_obsolete_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do

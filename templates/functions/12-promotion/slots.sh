@@ -14,9 +14,9 @@
 #   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see SQL_LIST_PEERS.
 #                 sent_until is added when the peer is checked: the time up to which it has this node's commits
 
-# Terminates any process that is using one of a replica's Spock slots. Then prints {blocker, progress, peers}. `blocker`
-# is the reason, if any, why the slots cannot be renamed, and the other two describe the replication with each other
-# node. Fails if a query gets no answer, unless a blocker has been found.
+# Terminates any process that is using one of a replica's Spock slots, and then prints {blocker, progress, peers}.
+# `blocker` says why the slots cannot be renamed, or is empty. `progress` and `peers` describe the replication with each
+# other node. Fails if a query gets no answer, unless a blocker has been found.
 free_and_inspect_spock_slots() {
   local database="$1" name="$2" instance="$3"
   # When: the database has other nodes
@@ -66,6 +66,7 @@ rename_slots_before_promotion() {
   if is_true '.read_only[0]' <<<"${record}"; then set_read_only "${database}" "${instance}" on || abort; fi
 }
 
+# Prints etcd's record of the work that is left after a node's promotion, or null.
 get_promotion_progress() {
   local scope="$1"
   local record
@@ -73,6 +74,7 @@ get_promotion_progress() {
   echo "${record:-null}"
 }
 
+# Saves in etcd what work is left after a node's promotion. Deletes the key if nothing is left.
 save_promotion_progress() {
   local scope="$1" record="$2"
   if is_true '.is_promoted and .peers == {} and .read_only == []' <<<"${record}"; then
@@ -95,9 +97,9 @@ set_read_only() {
   run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${SQL_RELOAD_SETTINGS}" </dev/null
 }
 
-# Waits for a promotion, and then prepares the new primary for writes: creates its missing slots, and advances its
-# sequences if it may lack commits. A slot never sends what was written before it existed, so the node becomes writable
-# only afterwards, and stays read-only if a step fails.
+# Waits for a promotion, and then prepares the new primary for writes. Creates its missing slots, and advances its
+# sequences if it may lack commits. The node stays read-only until all of that has succeeded, because a slot never sends
+# rows that were written before the slot existed.
 make_promoted_node_writable() {
   local scope="$1"
   local database="${scope%%:*}" record fields missing may_lag instances name primary history standbys sql instance
@@ -131,7 +133,7 @@ make_promoted_node_writable() {
     set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
       'start it, then run this script again'
   done
-  record_checked_timeline "${scope}/${history}" # resume_subscribers looks for the commits that this promotion skips
+  record_checked_timeline "${scope}/${history}" # checked by resume_subscribers, which looks for skipped commits
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
   save_promotion_progress "${scope}" "${record}"
   info "${primary} is now the primary of ${scope}"

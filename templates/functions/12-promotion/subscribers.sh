@@ -1,9 +1,9 @@
 # Resumes replication between a promoted node and the other Spock nodes, its peers.
 #
-# Problem: a peer may have received commits from the old primary that the promoted replica lacks, or the reverse, and
-# Spock notices neither.
-# Rule: a peer gets its slot back only after the two nodes have been compared, the missing commits have been recorded
-# for a later repair, and the peer's subscription has been moved to the last commit that both nodes have.
+# Problem: a peer may have commits of the old primary that the promoted replica lacks, or may lack some that the replica
+# has. Spock notices neither case.
+# Rule: before a peer gets its slot back, the two nodes are compared, and any missing commits are recorded for a repair.
+# The peer's subscription is then moved to the last commit that both nodes have.
 # Reason: from any other position, the peer would skip new commits or apply old ones twice.
 
 # Continues every unfinished promotion: prepares the new primary for writes, and lets the other Spock nodes replicate
@@ -26,7 +26,7 @@ resume_subscribers() {
   local database="$1" records="$2"
   local plan name primaries unanswered pair scope peer own theirs slots progress
   local -a pairs resumed=()
-  info "Looking for the nodes of ${database} that have to subscribe to a new primary"
+  info "Looking for the nodes of ${database} that must resume replication from a new primary"
   if ! plan=$(list_resumable_subscribers "${database}" "${records}"); then
     warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet. A later step tries again"
     return 0
@@ -49,8 +49,8 @@ resume_subscribers() {
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
     resumed+=("${pair}")
   done </dev/null
-  # Look for skipped commits in a second pass. If the other node was promoted too, it sends nothing to this node until
-  # the loop above has renamed its replication slot back as well.
+  # Look for skipped commits only after every slot has its name back. The check needs replication in both directions,
+  # and if both nodes were promoted, both have a renamed slot.
   for pair in "${resumed[@]}"; do
     read -r scope peer own theirs _ <<<"${pair}"
     record_skipped_commits "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
@@ -78,9 +78,8 @@ list_resumable_subscribers() {
   printf '%s\n' "${name}" "${plan}"
 }
 
-# Exits if one of the given nodes (a JSON array) has a newly promoted primary that has not been compared with the other
-# given nodes yet. Until that comparison, its missed commits are unknown, so a repair could mistake a row that never
-# arrived for a deleted row.
+# Exits if any of the given nodes (a JSON array) was promoted and has not been compared with the others yet. Until that
+# comparison, its missed commits are unknown. A repair could then mistake a row that never arrived for a deleted row.
 require_promotions_finished() {
   local database="$1" nodes="$2"
   local unchecked
@@ -92,14 +91,14 @@ require_promotions_finished() {
   fi
 }
 
-# Gives one subscriber (`peer`) its replication slot on a promoted node back. `own` is the promoted node's primary, and
-# `theirs` is the subscriber's primary, or `removed` if the subscriber has left the database.
+# Gives the subscriber `peer` its replication slot on a promoted node back. The argument `own` is the promoted node's
+# primary. The argument `theirs` is the subscriber's primary, or the word `removed` if it has left the database.
 resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
   slot=$(jq -r --arg node "${scope#*:}" '.[$node].slot // empty' <<<"${progress}")
-  # Correct the subscriber's position only if its slot does not exist under its normal name. If it does, either an
-  # earlier run has made the correction, or the subscriber has been added again as a new copy.
+  # If the slot already has its normal name, the subscriber's position is right and must stay. Either an earlier run has
+  # corrected the position, or the subscriber has been added again as a new copy.
   if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
     info "Resuming replication from ${scope} to ${peer}"
     correct_subscriber_position "$@"
@@ -128,6 +127,7 @@ correct_subscriber_position() {
   set_subscription_resume_lsn "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
 }
 
+# Makes a subscriber resume just after the last commit that it shares with the promoted primary.
 set_subscription_resume_lsn() {
   local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
   local fields slot position time sql exact='null'
@@ -146,10 +146,10 @@ set_subscription_resume_lsn() {
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
-# Records the commits that were skipped between a promoted node and another node (`peer`) when replication resumed. The
-# promoted node can miss commits, because the peer does not resend what the old primary had confirmed. The peer can miss
-# commits too, because a slot that was copied to a replica skips every commit until it has built a consistent snapshot.
-# If a node does not answer, the promotion stays unfinished in etcd, so that a later script checks again.
+# Records the commits that were skipped when replication resumed between a promoted node and another node (the peer):
+#   - the promoted node can miss commits, because the peer does not resend what the old primary had confirmed
+#   - the peer can miss commits, because a replica's copy of a slot skips them until it has built a consistent snapshot
+# If a node does not answer, the promotion stays marked as unfinished in etcd, so that a later script checks again.
 record_skipped_commits() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
@@ -169,9 +169,9 @@ record_skipped_commits() {
   save_promotion_progress "${scope}" "${record}"
 }
 
-# Prints the end of the period, beginning at the time `after`, in which a subscriber may have skipped a provider's
-# commits. The period ends just before the next commit that the subscriber has applied from the provider. `from` is the
-# provider's primary, and `to` the subscriber's. Fails if either does not answer, or the subscriber does not catch up.
+# Prints the end of a period in which a subscriber may have skipped a provider's commits. The period begins at the
+# argument `after`, and ends just before the next commit that was applied from that provider. The arguments `from` and
+# `to` are the primaries of the provider and of the subscriber. Fails unless both answer and the subscriber catches up.
 find_end_of_skipped_commits() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up

@@ -1,5 +1,5 @@
 # Reads the WAL of a stopped instance, to find out whether the instance has commits that its new primary lacks.
-# Patroni's rewind would discard such commits, so WAL that cannot be read counts as possibly having some.
+# Patroni's rewind would discard such commits. To be safe, an instance with unreadable WAL is assumed to have some.
 
 # Prints whether a stopped instance has commits that its new primary lacks:
 #   none         it has no such commits
@@ -14,8 +14,8 @@ probe_diverged_commits() {
   read -r is_diverged timeline position history <<<"${fields}"
   if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
 
-  # Every promotion writes a timeline history file. A file for a later timeline than the recorded one, or a different
-  # file for the same timeline, reveals a promotion that the new primary has not followed.
+  # Look for a promotion that the new primary knows nothing about. Every promotion writes a timeline history file. The
+  # sign is a file for a later timeline than the new primary's, or a different file for the same timeline.
   for file in "${wal}"/*.history; do
     if [[ ! -e "${file}" ]]; then continue; fi
     checksum=$(sha256sum <"${file}") file="${file##*/}"
@@ -25,15 +25,15 @@ probe_diverged_commits() {
       echo possible && return
     fi
   done
-  # No WAL position was saved if the node's primary survived, and so the recovery promoted nothing. This instance was
-  # then a replica, and the loop above has found no promotion of it, so it cannot have commits of its own.
+  # A quarantine has no WAL position if the node's primary survived. This instance was then a replica, and the loop
+  # above shows that it was never promoted. So it cannot have commits of its own.
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
 }
 
-# Looks for commits in the WAL after the LSN at which another instance was promoted. pg_waldump exits with an error both
-# at the normal end of the WAL and when it cannot read the WAL at all. To tell these apart, it must first succeed in
-# reading a record before that LSN. The segment files are named explicitly, because pg_waldump otherwise takes the
-# segment size from an arbitrary file, and fails if that file is only preallocated.
+# Looks for commits in a stopped instance's WAL, after the LSN at which another instance was promoted.
+# pg_waldump exits with an error both at the normal end of the WAL and when it cannot read the WAL at all. So a first
+# run reads a record before that LSN, to prove that the WAL is readable. The segment files are named explicitly.
+# Otherwise pg_waldump takes the segment size from an arbitrary file, and fails if that file is only preallocated.
 probe_wal_after_promotion_lsn() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
@@ -60,7 +60,7 @@ probe_wal_after_promotion_lsn() {
     2>"${SCRATCH}/wal-error" || status=$?
   report_unexpected_outcome "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")"
   if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_unused_segment "${wal}/${first}"; }; then
-    stop="${position}" # the next segment was never begun
+    stop="${position}" # the WAL ends exactly at a segment boundary, and the next segment is unused
   elif ((status == 0)); then
     stop=$((16#${last:8:8} << 32 | 16#${last:16} << 24 | 0xFFFFFF))
   elif ((status == 1)); then
@@ -74,6 +74,7 @@ probe_wal_after_promotion_lsn() {
   fi
 }
 
+# Succeeds if a WAL segment file is missing, or begins with zeros because it is only preallocated.
 is_unused_segment() {
   local segment="$1"
   is_successful '^1 .*(differ|eof on)|^2 .*no such file' cmp -n 8192 -- "${segment}" /dev/zero
@@ -101,8 +102,8 @@ is_end_of_wal() {
 }
 
 # Classifies the commits in pg_waldump's output. Prints `none` if there are no commits, `own` if any originated on this
-# instance, and `replicated` if all came from other Spock nodes. In a database with only one node, replicated commits
-# cannot have come from Spock, so no other node is known to have them. The result is then `possible`.
+# instance, and `replicated` if all came from other Spock nodes. A database with one node gets `possible` instead of
+# `replicated`, because it has no other Spock node that could still have those commits.
 classify_commits_by_origin() {
   local instance="$1" records="$2"
   local database description commits own

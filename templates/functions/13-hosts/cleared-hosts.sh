@@ -14,6 +14,7 @@ record_old_data_set_aside() {
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
+# Withdraws each given host's confirmation, in etcd, that it has set the data of its dropped instances aside.
 delete_old_data_set_aside_keys() {
   local hosts="$1"
   local host
@@ -21,10 +22,10 @@ delete_old_data_set_aside_keys() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# Prints nothing unless this host still has to set the data of its dropped instances aside. On the recovery host, prints
-# the directories to move. On any other host, prints the databases that are waiting for this host to confirm in etcd
-# that it has moved their directories. The recovery host need not confirm anything, because the script that adds the
-# instances back runs there, and inspects the disk itself.
+# Prints the work that is left in setting aside the data of this host's dropped instances, or nothing:
+#   - on the recovery host, the directories to move
+#   - on any other host, the databases that are waiting for this host to confirm the move in etcd
+# The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -34,8 +35,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. etcd's list of removed hosts is not proof of
-# that, because it is written before the API request, which may fail. So each database's current spec is checked too.
+# Prints the directories of this host's dropped instances. Checks each database's current spec as well as etcd's list of
+# removed hosts. That list alone proves nothing, because it is written before the removal request, which may fail.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -55,7 +56,7 @@ announce_dropped_instances() {
   if [[ -z "${work}" ]]; then return 0; fi
   directories=$(list_dropped_instance_directories "${records}")
   announce_old_instances "${directories}"
-  announce_planned_effect "${HOST}" ready-for-copies 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
+  announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
 }
 
 move_dropped_instances_aside() {

@@ -1,6 +1,6 @@
-# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
-# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
-# leave a member that cannot start, and in a cluster of two members that loses quorum.
+# Protects the credentials of a joining or reattached host against a power failure. The Control Plane does not fsync
+# them, so Linux may keep them only in memory for 30 s. By then the host is a voting member of etcd. A power failure
+# would leave a member that cannot start, and a cluster of two members would lose quorum.
 
 # Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
 # writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
@@ -27,8 +27,8 @@ make_credentials_synchronous() {
   fi
 }
 
-# Tells the operator of a client host to run sync after the join. A client host is joined by a script on the recovery
-# host, which cannot flush the client's disk. A server needs no advice, because it runs its own script, which does.
+# Tells the operator of a client host to run sync after the join. A script on the recovery host joins a client host, and
+# cannot flush that host's disk. A server needs no such advice, because its own join script flushes the disk.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"

@@ -1,9 +1,9 @@
-# Supports replacing a host in a cluster that has kept its quorum, where phases 1 to 4 do not run. The scripts that
-# remove and add hosts expect the recovery ID that phase 4 would write to etcd, so these functions write it instead.
+# Supports replacing a host in a cluster that has kept its quorum. The scripts that remove and add hosts need a recovery
+# ID in etcd. Normally phase 4 writes that ID, but no phase runs in such a cluster, so these functions write it.
 
 # Exits unless the cluster has quorum, is not split in two, and has no unfinished recovery. Unlike
-# require_restored_cluster, this also accepts a cluster that this bundle has not restored. It then sets
-# MUST_PUBLISH_RECOVERY_ID, which means that a recovery ID still has to be written to etcd.
+# require_restored_cluster, this also accepts a cluster that this bundle has not restored. Such a cluster still needs a
+# recovery ID in etcd, so MUST_PUBLISH_RECOVERY_ID is set.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -21,9 +21,9 @@ require_cluster_with_quorum() {
   MUST_PUBLISH_RECOVERY_ID='yes'
 }
 
-# Exits if the cluster may be split in two: a server that the API lists is not a voting member of etcd, or reports a
-# different recovery ID. Either can mean that a recovery with another bundle is unfinished. This host may then be in the
-# restored cluster, or still in the old one.
+# Exits if the cluster may be split in two. The signs are a registered server that is not a voting member of etcd, or a
+# server with a different recovery ID. Either can mean that a recovery with another bundle is unfinished, and this host
+# might then be in the old cluster.
 require_no_split_cluster() {
   local published="$1"
   local voters host other
@@ -45,6 +45,7 @@ require_no_split_cluster() {
   done
 }
 
+# Writes a new recovery ID to etcd, for replacing a host in a cluster that has kept its quorum.
 publish_replacement_recovery_id() {
   local recovery_id
   recovery_id=$(generate_recovery_id)

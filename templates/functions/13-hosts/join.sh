@@ -33,8 +33,8 @@ prepare_host_to_join_as_new() {
   make_credentials_synchronous
 }
 
-# Joins the empty Control Plane at this URL to the cluster. The join token is passed on without being parsed, because
-# its format differs between Control Plane releases.
+# Joins the uninitialized Control Plane at the given URL to the cluster. The join token is passed on without being
+# parsed, because its format differs between Control Plane releases.
 join_cluster() {
   local api_url="$1"
   local http_status
@@ -50,10 +50,11 @@ join_cluster() {
   http_status=$(tail -n 1 -- "${SCRATCH}/output")
   if [[ "${http_status}" != 204 ]]; then
     die_timed_out "the join failed: $(<"${SCRATCH}/output")" \
-      "make sure that every voting member is up, and run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
+      "make sure that every voting member is up, and run this script again. If the error says that a member or peer URL already exists, ${REJOIN_ADVICE}"
   fi
 }
 
+# Waits until this server is a voting member and healthy, and reports how many failures the cluster can now tolerate.
 verify_rejoined_server() {
   local count
   flush_credentials
@@ -68,7 +69,7 @@ report_split_brain() {
   local host="$1"
   record_event split-brain hosts="${host}"
   warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. Those changes remain in the etcd/ directory that is set aside there"
 }
 
 # Warns if this host has too little disk space for the instances that it will get back. Their sizes were recorded when

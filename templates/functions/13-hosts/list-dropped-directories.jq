@@ -1,5 +1,5 @@
-# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
-# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
+# Selects the directories of database $id's dropped instances from $directories. Reads the database's stored spec. An
+# instance is dropped if the spec no longer places its node on $host. Each directory is named DATABASE-NODE-HASH.
 [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
 | $directories / "\n" | .[]
 | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")

@@ -1,6 +1,5 @@
-# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
-# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
-# node.
+# Sets aside the data of instances that were dropped when their host was removed. Otherwise the Control Plane would
+# start a re-added node on that stale data, instead of copying it from another node.
 
 # Exits unless the directories of dropped database instances are ordinary directories, not mount points. A mount point
 # cannot be renamed, and so cannot be set aside.
@@ -10,6 +9,7 @@ require_no_instance_mount_points() {
   exit_if_any_is_mount_point 78 "${directories}"
 }
 
+# Exits if any of the given instance directories is a mount point, which cannot be renamed.
 exit_if_any_is_mount_point() {
   local status="$1" directories="$2"
   local directory
@@ -21,6 +21,7 @@ exit_if_any_is_mount_point() {
   done <<<"${directories}"
 }
 
+# Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
 announce_old_instances() {
   local directories="$1"
   local directory
@@ -39,6 +40,7 @@ announce_joining_as_new_host() {
   announce_planned_effect databases uninterrupted "are not interrupted. Copying their instances to ${HOST} is a later step"
 }
 
+# Sets aside the data of every instance on this host, and stops its old PostgREST, MCP and RAG services.
 set_old_instances_aside() {
   local directories
   directories=$(list_instance_directories)
@@ -46,8 +48,8 @@ set_old_instances_aside() {
   stop_old_services
 }
 
-# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
-# have a file system of their own, so moving them anywhere else could mean copying all their data.
+# Stops the instances in the given directories, and moves each directory into a hidden folder next to it. Databases
+# often have a file system of their own, so moving them anywhere else could mean copying all their data.
 set_instances_aside() {
   local listing="$1"
   local directory target

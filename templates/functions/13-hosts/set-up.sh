@@ -1,11 +1,13 @@
 # Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
 #
-# Problem: those are files on the server, so a replacement lacks them, and no other host can see that.
-# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run on HOST, and
-# `removed` once it has run with --remove. Removing the host from the cluster changes `installed` to `pending`, until
-# the install-timer script succeeds on the new machine.
+# Problem: that set-up consists of files on the server. A replacement machine lacks them, and no other host can tell.
+# Rule: the etcd key plan-recovery/set-up/HOST has each server's state:
+#   installed   the install-timer script has run on HOST
+#   removed     that script has run with --remove
+#   pending     HOST was set up, but has left the cluster. The script has not succeeded on the new machine yet
 # Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
 
+# Prints whether a server is set up with timers, according to etcd: installed, removed, pending, or nothing.
 get_set_up_state() {
   local host="$1"
   read_etcd get --print-value-only "plan-recovery/set-up/${host}"
@@ -19,16 +21,16 @@ save_set_up_state() {
 
 has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
 
-# Succeeds if this server should have backup and monitoring timers, but still lacks them. `state` is the value of its
-# etcd key plan-recovery/set-up/HOST. That can be `installed` although the timers are missing: a recovery host that has
-# restored a backup on a new machine was never removed from the cluster, so its key did not change to `pending`.
+# Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
+# value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
+# happens when the recovery host is a new machine, because only removing a host changes its key to `pending`.
 is_set_up_due() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
 }
 
 # If a server that is being removed had backup timers, records in etcd that its replacement needs them too. Earlier
-# releases did not record which servers have timers. If etcd does not say, the server is assumed to match this host.
+# releases of plan did not record which servers have timers. Such a server is assumed to have them if this host does.
 record_replacement_needs_timers() {
   local host="$1"
   local state
@@ -41,7 +43,7 @@ record_replacement_needs_timers() {
 }
 
 # Records in etcd that this server has backup timers. This is done before the first backup, so that the backup includes
-# that key. On a replacement for a server that had timers, the key stays `pending` until that backup has succeeded.
+# that key. On a replacement machine, the key stays `pending` until the first backup has succeeded.
 record_timers_wanted() {
   local state
   state=$(get_set_up_state "${HOST}")
@@ -54,6 +56,6 @@ record_timers_wanted() {
 record_timers_removed() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! load_credentials "${DATA_DIR}" || ! save_set_up_state "${HOST}" removed; then
-    warn 'could not record that in etcd, so a recovery may install the timers again. Repeat this command once etcd is up'
+    warn 'could not record the removal of the timers in etcd, so a recovery may install them again. Repeat this command once etcd is up'
   fi
 }

@@ -3,7 +3,7 @@
 def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
 def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 
-# Returns the nodes that are closed to clients. The API stores a new spec before applying it, so a node can still
-# reject clients although its spec no longer has the pg_hba.conf rule. These scripts therefore keep their own list
-# in etcd, $record.closed, where a node stays until the update that opens it has succeeded.
+# Returns the nodes that are closed to clients. The spec alone cannot tell: the API stores a new spec before
+# applying it, so a node may still reject clients after its rule is gone. These scripts therefore keep their own
+# list in etcd, $record.closed. A node stays on it until the update that opens the node has succeeded.
 def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];

@@ -1,7 +1,7 @@
--- The Control Plane uses the database's name verbatim in slot names, but Spock truncates that name and replaces some
--- characters. If the two spellings differ, the Control Plane leaves an orphaned slot behind when it removes a node, and
--- creates a slot that the subscription cannot find when it adds one. For the given peer nodes, this drops the orphaned
--- slots and renames the misnamed ones. Returns false on a replica.
+-- Drops orphaned replication slots and renames misnamed ones, for the nodes in `peers`. Returns false on a replica.
+-- The Control Plane puts the database's name verbatim into slot names, but Spock truncates it and replaces some
+-- characters. If the two spellings differ, removing a node leaves an orphaned slot behind. Adding a node then creates a
+-- slot that its subscription cannot find.
 -- Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 SELECT set_config('plan.peers', :'peers', false);
 DO $$ DECLARE slot record;

@@ -1,13 +1,13 @@
--- Checks whether a new node could be copied from this one, by reading only the catalogs. Returns:
--- `blockers`, the problems found, as [{text, is_blocking}]. With is_blocking the copy will fail; without, it may fail.
--- `needs`, the versions of Postgres and of the extensions that the new node's host must have installed.
--- `offset`, the UTC offset of the session's time zone.
+-- Checks whether a new node could be copied from this node, by reading only the catalogs. Returns:
+--   blockers   the problems found, as [{text, is_blocking}]. The copy will fail if is_blocking, and else may fail
+--   needs      the versions of Postgres and of the extensions that the new node's host must have installed
+--   offset     the UTC offset of the session's time zone
 WITH members AS (
     SELECT set_reloid::oid AS id, coalesce(pg_partition_root(set_reloid), set_reloid)::oid AS root,
       every(set_row_filter IS NOT NULL) AS has_filter
     FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
     WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1, 2),
-  -- Spock copies partitions only through their root.
+  -- List only the root of each partitioned table, because Spock copies partitions through their root.
   copied AS (SELECT id, has_filter FROM members WHERE id = root),
   -- Finds the foreign keys whose referenced table is not copied in full. Spock creates the keys right after the
   -- copy, which fails if a referenced row is missing. If both tables have row filters, the filters may select
@@ -48,8 +48,8 @@ WITH members AS (
     UNION SELECT text FROM open_keys WHERE may_hold
     UNION SELECT format('%s is not copied, because %s is in no default replication set: add that parent table to one', id::regclass, root::regclass)
     FROM members WHERE root NOT IN (SELECT id FROM copied)
-    -- Copying a table evaluates its CHECK constraints again, but under different conditions: at a later time,
-    -- without the settings of the database, and while other tables are still empty.
+    -- A row that once passed a CHECK constraint can fail it during the copy. The constraint is evaluated again at a
+    -- later time, without the database's settings, and while other tables are still empty.
     UNION SELECT format('the constraint %I of %s calls %s, and may reject rows while they are copied: create it as NOT VALID',
       conname, coalesce(nullif(conrelid, 0)::regclass::text, contypid::regtype::text), pg_proc.oid::regproc)
     FROM pg_constraint, regexp_matches(conbin::text, ':funcid ([0-9]+)', 'g') AS call

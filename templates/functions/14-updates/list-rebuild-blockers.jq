@@ -1,6 +1,6 @@
-# Lists everything that could prevent adding a node to a database that has $survivors other nodes. Reads the database,
-# the API's list of hosts, and each instance's result of SQL_FIND_REBUILD_BLOCKERS. Combines the problems that the
-# instances have found with those of the spec and of the hosts.
+# Lists everything that could prevent adding a node to a database. $survivors is the number of its other nodes. Reads
+# the database, the API's list of hosts, and each instance's result of SQL_FIND_REBUILD_BLOCKERS. To the problems that
+# the instances have found, it adds any problems in the spec or on the hosts.
 # $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
 include "slot-names";
 
@@ -23,9 +23,9 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
   def judge_control_plane: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
-  # A new node is copied from one survivor. For each other survivor, the Control Plane uses a timestamp to say
-  # where replication to the new node begins. That timestamp has no time zone, so Postgres misreads it if Postgres
-  # and the Control Plane use different zones.
+  # Warns if Postgres and the Control Plane have different time zones. A new node is copied from one survivor, and
+  # replication from each other survivor begins at a timestamp. The Control Plane sends that timestamp without a
+  # time zone, so Postgres would misread it.
   def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
     | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");

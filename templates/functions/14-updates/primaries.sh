@@ -1,7 +1,7 @@
 # Runs SQL directly on each node's primary, for changes that the Control Plane fails to make in a database update.
 
-# Runs SQL on every instance of a database. The SQL must return true on a primary, and do nothing on a replica. Fails if
-# some node has no instance that returned true. Does nothing if this host cannot query the database.
+# Runs SQL on each node's primary. The SQL is sent to every instance, so it must do nothing on a replica, and return
+# true on a primary. Fails unless every node has returned true. Does nothing if this host cannot query the database.
 run_sql_on_primaries() {
   local database="$1" sql="$2"
   local database_file="${SCRATCH}/primaries.json" name instances answers

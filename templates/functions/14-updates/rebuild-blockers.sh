@@ -2,7 +2,7 @@
 # restore test before any incident), before a node is dropped, and before a new node is copied.
 
 # Prints {blockers, needs}: the problems that could make the copy of a node fail, and the software versions that a new
-# host needs (see SQL_FIND_REBUILD_BLOCKERS). Queries only the existing instances that the update request keeps.
+# host needs. See SQL_FIND_REBUILD_BLOCKERS. Instances that the update request adds or removes are not queried.
 get_node_copy_blockers() {
   local database_file="$1" request_file="$2" survivors="$3"
   local database name instances='' has_scripts offset accepts_any_name
@@ -41,7 +41,7 @@ require_copyable_database() {
   local survivors result
   survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
   result=$(get_node_copy_blockers "${directory}/database.json" "${request_file}" "${survivors}")
-  if is_true .is_unanswered <<<"${result}"; then # a node that is starting may answer by now
+  if is_true .is_unanswered <<<"${result}"; then # ask once more, in case the nodes were still starting
     result=$(get_node_copy_blockers "${directory}/database.json" "${request_file}" "${survivors}")
   fi
   warn_of_node_copy_blockers "${database}" <<<"${result}"

@@ -6,10 +6,10 @@ update_database() {
   require_completed_task "the update of ${database}"
 }
 
-# Sends the database update in KIND.json to the API, and waits for its task. KIND is `removal` (of lost hosts),
-# `addition` (of new instances), `withdrawal` (of a failed addition) or `opening` (of new nodes to clients).
-# An update can outlast the script, so it is saved as the field `update` of the etcd key plan-recovery/removed/DATABASE.
-# The next run then waits for the same task instead of sending the request again. The caller deletes that field later.
+# Sends a database update to the API, and waits for its task. The request is in the file KIND.json, where KIND is
+# `removal` (of lost hosts), `addition` (of instances), `withdrawal` (of a failed addition) or `opening` (to clients).
+# If the script is interrupted, the next run waits for the same task instead of sending the request again. For that, the
+# update is saved in the field `update` of the etcd key plan-recovery/removed/DATABASE. The caller deletes that field.
 send_database_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -63,8 +63,8 @@ require_unchanged_spec() {
 }
 
 # Records a database update in etcd before the request is sent, because the response with the task's id may never
-# arrive. The id of the database's latest existing task is saved with it. Task ids sort by time, so a later run can find
-# the update's task: it is the first update with a higher id.
+# arrive. Also saves the id of the database's latest task so far. Task ids sort by time, so a later run can recognize
+# the update's task as the first update task with a higher id.
 record_pending_update() {
   local database="$1" kind="$2"
   local latest cancelling=false
@@ -75,8 +75,8 @@ record_pending_update() {
     '.update = {$kind, $after, released: $cancelling}'
 }
 
-# Prints what is saved in etcd about the last database update that these scripts sent, or nothing if that update has no
-# API task. Adds the task's id and one of these outcomes:
+# Prints etcd's record of the last database update that these scripts sent, or nothing if that update has no API task.
+# Adds the task's id and one of these outcomes:
 #   running, completed   the update does not have to be sent again
 #   failed               the update failed, or --cancel-task is about to cancel it. An update that was itself sent with
 #                        --cancel-task is left to run
@@ -98,8 +98,8 @@ get_last_database_update() {
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 
-# Prints the API task with which an earlier run sent the same database update, unless that task has failed. The API
-# stores a spec as soon as it accepts the request, so the current spec shows what the earlier run has sent.
+# Prints the API task of an earlier run that sent the same database update, unless that task has failed. The current
+# spec shows what the earlier run has sent, because the API stores a spec as soon as it accepts the request.
 find_update_to_resume() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -109,9 +109,9 @@ find_update_to_resume() {
     "${directory}/request.json" "${directory}/${kind}.json"
 }
 
-# Cancels a database's unfinished tasks, because a task that is waiting for a lost host would otherwise resume on that
-# host's replacement. The cancellation cannot complete without the lost host either, so the database is also marked as
-# failed, which lets it accept a new operation.
+# Cancels a database's unfinished tasks. A task that is waiting for a lost host would otherwise resume on that host's
+# replacement. A cancellation also waits for the lost host, which would leave the database busy. So the database is
+# marked as failed, because a failed database accepts new operations.
 cancel_stuck_tasks() {
   local database="$1"
   local tasks task

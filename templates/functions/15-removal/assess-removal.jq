@@ -1,7 +1,7 @@
 # Describes the effects of removing hosts from a database, for the confirmation prompt. Reads the database and the
-# result of plan-removal.jq. Prints `effects`, as lines for announce_planned_effects, and the nodes and replicas that
-# are `dropped`. Looks at the database's instances as well as its spec, because an earlier, unfinished update may
-# already have taken the lost hosts out of the spec.
+# result of plan-removal.jq. Prints `effects` (lines for announce_planned_effects) and `dropped` (the nodes and replicas
+# that go). The instances are checked as well as the spec, because an unfinished update may already have taken the lost
+# hosts out of the spec.
 include "natural-order";
 
 def names: unique_names | join(", ");

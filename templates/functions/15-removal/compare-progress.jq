@@ -1,7 +1,7 @@
 # Compares how much each surviving node has received from the lost nodes in $lost. Reads the output of
 # get_survivor_progress as an array, and prints:
-#   source_node   a survivor that has every commit that any survivor has received from the lost nodes. If there is
-#                 none, this is the first survivor if the differences will be repaired ($will_repair), or else null
+#   source_node   a survivor that has everything that any survivor received from the lost nodes. If none has, this is
+#                 null, unless the differences will be repaired ($will_repair). Any survivor will then do
 #   losses        the periods whose commits each survivor has missed, or null if that could not be determined
 #   findings      a sentence for each lost node about which the survivors differ or could not be compared
 def names: map(.node) | join(", ");

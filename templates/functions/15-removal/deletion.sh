@@ -2,8 +2,8 @@
 #
 # Problem: the API does not remove a host while a database uses it, but deleting the database through the API would wait
 # forever for its lost hosts.
-# Rule: if the operator has named the database, the script removes the lost instances from the Control Plane's state in
-# etcd, and then has the API delete the rest.
+# Rule: the operator must name the database in --delete-database or --restore-database. The script then removes the lost
+# instances from the Control Plane's state in etcd, and has the API delete the rest.
 # Reason: the API then has nothing to do on the lost hosts, and deletes no data directory.
 
 has_node_on_other_hosts() {
@@ -19,6 +19,7 @@ is_database_being_deleted() {
   is_true 'has("deleted")' "${directory}/record.json"
 }
 
+# Succeeds if the operator has named the database in --delete-database or --restore-database.
 is_deletion_confirmed() {
   local database="$1"
   is_listed "${database}" "${OPTIONS['--delete-database']:-},${OPTIONS['--restore-database']:-}"
@@ -31,7 +32,7 @@ require_consent_to_delete() {
   for database in "${databases[@]}"; do
     if is_database_being_deleted "${database}"; then continue; fi
     if has_backup_repository "${database}" && has_locale "${database}" && ! is_deletion_confirmed "${database}"; then
-      warn "database ${database} has a locale, so you will have to restore it yourself. Deleting it keeps its backups"
+      warn "database ${database} has a locale in its spec, which the Control Plane cannot restore, so you will have to restore it yourself. Deleting it keeps its backups"
       lost+="${lost:+,}${database}"
     elif has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
@@ -40,9 +41,9 @@ require_consent_to_delete() {
         require_reachable_repository "${database}"
       fi
     elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
-      die 78 "database ${database} has no backup repository" "name it with --delete-database, not --restore-database"
+      die 78 "database ${database} has no backup repository" "it cannot be restored, so use --delete-database instead of --restore-database"
     else
-      warn "database ${database} has no backup repository: without those disks, its data is lost"
+      warn "database ${database} has no backup repository, so its data is lost unless the disk of one of its nodes comes back"
       lost+="${lost:+,}${database}"
     fi
     if ! is_deletion_confirmed "${database}"; then unconfirmed+="${unconfirmed:+, }${database}"; fi
@@ -59,9 +60,8 @@ has_locale() {
   is_true .spec.locale "${directory}/request.json"
 }
 
-# Exits if the spec has a locale. Control Plane 1.0 introduced that field, but rejects it in a restore. The script does
-# not just omit the locale, because nodes that are copied afterwards could get a different collation from the restored
-# node.
+# Exits if the database's spec has a locale. Control Plane 1.0 introduced that field, but rejects it in a restore.
+# Simply omitting the locale would be unsafe: nodes copied later could get a different collation from the restored node.
 require_restorable_spec() {
   local database="$1"
   if has_locale "${database}"; then
@@ -137,13 +137,12 @@ drop_lost_resources_from_etcd() {
 }
 
 # Saves what is needed to restore a database from its backups. The record stays in etcd, under
-# plan-recovery/restore/DATABASE, until the database is back. It has these fields, of which the restore adds the last
-# two:
+# plan-recovery/restore/DATABASE, until the database is back. The restore later adds the last two of these fields:
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
 #   attempt        the id of the new backup repository in the last restore request. A rerun uses this id to recognize
-#                  the database that the request has created
-#   revised        the old spec, but with the versions and the repositories of that request
+#                  the database that the restore request has created
+#   revised        the old spec, but with the versions and the repositories of that restore request
 save_database_restore_request() {
   local database="$1"
   local request tasks restore

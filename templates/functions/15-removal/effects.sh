@@ -1,5 +1,5 @@
 # Describes what removing the lost hosts destroys, for the confirmation prompt. Each lost host has its own removal
-# script, but the first script to run takes all lost hosts out of the databases, so its prompt names every lost host.
+# script. The first of those scripts takes all lost hosts out of the databases, so its prompt names them all.
 
 announce_lost_hosts() {
   local target="$1" lost_hosts="$2"
@@ -41,8 +41,8 @@ announce_dropped_nodes() {
   if [[ -n "${names}" ]]; then add_irreversible_effect "dropping ${names}"; fi
 }
 
-# Prints part of the description of what removing the lost hosts does to a database. The jq filter selects `.effects` or
-# `.dropped` from the output of jq_assess_removal.
+# Prints what removing the lost hosts does to a database. The argument `filter` is a jq filter that selects `.effects`
+# or `.dropped` from the output of jq_assess_removal.
 assess_host_removal() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -2,7 +2,8 @@
 #
 # Problem: a disk that is only unmounted, as after a power cut, looks the same as one that is lost. This host has
 # survived, so that disk may have commits that no other node has.
-# Rule: such instances are dropped only if this recovery began on a new machine, or if --data-lost names their database.
+# Rule: instances without data are dropped only if this recovery began on a new machine, or if --data-lost names their
+# database.
 
 # Exits if only some of this host's instances of a database have lost their data. Removing a host from a database drops
 # all of its instances there, which would include the intact ones.
@@ -19,7 +20,8 @@ require_all_instances_lost() {
 }
 
 # Exits unless this host's data of the given databases is known to be lost for good: either --data-lost names them, or
-# this host is a new machine. It counts as new only until the recovery has finished, because it then has data to lose.
+# this host is a new machine. Once the recovery has finished, the host no longer counts as new, since it has data to
+# lose.
 require_data_lost_for_good() {
   local database unconfirmed=''
   if has_marker_file new-machine && ! is_recovery_in_state finished; then return 0; fi
@@ -28,5 +30,5 @@ require_data_lost_for_good() {
   done
   if [[ -z "${unconfirmed}" ]]; then return 0; fi
   die 78 "the data of ${unconfirmed//,/, } is missing on ${HOST}, and its disk may only be unmounted" \
-    "mount it, and run this script again. Only if that data is lost for good, add --data-lost ${unconfirmed}"
+    "mount the disk, and run this script again. If you are sure that the data is lost for good, add --data-lost ${unconfirmed}"
 }

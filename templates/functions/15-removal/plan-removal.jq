@@ -1,6 +1,5 @@
-# Plans the removal of hosts from one database, from the facts that plan_removal has collected. Prints the API `request`
-# that removes the hosts, the nodes that are `dropped`, those of them that are `lost` rather than rebuilt, the
-# `survivors`, and these `actions` in order:
+# Plans the removal of hosts from one database. Reads the result of observe-removal.jq. Prints the API `request` and
+# three lists of nodes: `survivors`, `dropped`, and `lost` (dropped, but not by --rebuild). Also prints these `actions`:
 #   dump     saves the data of the node that --rebuild names, if there is one
 #   repair   copies missed commits between the survivors
 #   accept   replaces `repair` if only one node survives, or if the operator accepts divergence

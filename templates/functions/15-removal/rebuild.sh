@@ -14,7 +14,7 @@ get_node_to_rebuild() {
 }
 
 # Warns that --rebuild is ignored for a node that this recovery has already rebuilt. Operators rerun the same command
-# after an interruption, and that must not drop the new copy.
+# after an interruption, and such a rerun must not drop the new copy.
 warn_if_node_already_rebuilt() {
   local database="$1"
   local node

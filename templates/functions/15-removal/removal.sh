@@ -2,8 +2,8 @@
 #
 # Problem: a database update waits for every host of the database, so one destroyed host blocks all updates. Removing
 # the host drops its nodes irreversibly, and the API does that even if the host is still running.
-# Rule: the update of every database is validated before the first one is sent. All lost hosts leave a database in a
-# single update, after the surviving nodes have been compared, and after another check that those hosts are still down.
+# Rule: the updates of all databases are validated before the first one is sent. Each database's surviving nodes are
+# then compared, and the lost hosts are checked again to be down. Finally, a single update removes all of those hosts.
 # Reason: a refusal is harmless only before anything has been dropped, and a host can boot while the script is running.
 
 # Exits unless each host to be removed is down: its ports are closed, and the API does not list it as up.
@@ -46,9 +46,12 @@ require_other_hosts_down() {
   require_hosts_down "${others}"
 }
 
-# Prints the state of a host that is supposed to be lost: `closed` if no port is open, `serving` if its API serves a
-# cluster, `uninitialized` if an empty Control Plane answers (the replacement machine), or else the open endpoints.
-# A host that is not in the inventory is probed at the addresses that the API lists for it, on this host's port numbers.
+# Prints the state of a host that is supposed to be lost:
+#   closed          no port is open
+#   serving         its API serves a cluster
+#   uninitialized   an empty Control Plane answers, which is the replacement machine
+# Otherwise prints its open endpoints. For a host that is not in the inventory, the addresses come from the API, and the
+# port numbers are taken to be the same as this host's.
 probe_lost_host() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
@@ -70,8 +73,8 @@ probe_lost_host() {
   echo "${listening:-closed}"
 }
 
-# Exits with "already done" if the host has left both the API's list and etcd's members. The operator's saved decision
-# to replace or retire the host must be gone too. Otherwise a removal was interrupted, and the script continues.
+# Exits with "already done" if the host's removal is complete. That needs three things to be gone: the host's entry in
+# the API, its etcd member, and the operator's saved decision to replace or retire it.
 exit_if_host_removed() {
   local host="$1"
   local state members record
@@ -83,8 +86,8 @@ exit_if_host_removed() {
   if [[ -z "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then exit_already_done; fi
 }
 
-# Filters a comma-separated list of hosts that the operator has declared lost, and omits any that the API lists as up. A
-# host that is up is never treated as lost.
+# Takes a comma-separated list of hosts that the operator has declared lost, and prints those that are really down. A
+# host that the API lists as up is never treated as lost.
 select_lost_hosts() {
   local named_hosts="$1"
   jq -r --arg named "${named_hosts}" '
@@ -107,8 +110,8 @@ plan_lost_host_removals() {
       [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
       | map(select(IN($lost / "," | .[]))) | unique[]' "${directory}/database.json" | sort -V | paste -sd ,)
     if [[ -z "${hosts}" ]] && has_node_on_other_hosts "${database}" "${HOST}"; then continue; fi
-    # If this host is a new machine, etcd still lists instances here whose data is gone. They would make the update
-    # fail, so this host has to leave the database too.
+    # If this host is a new machine, etcd still lists its old instances, although their data is gone. Those instances
+    # would make the update fail, so this host has to leave the database too.
     lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
@@ -160,6 +163,7 @@ plan_removal() {
   require_nodes_can_be_rebuilt "${database}" "${hosts}"
 }
 
+# Prints the result of a jq filter on removal-plan.json, which plan_removal has written for the database.
 read_removal_plan() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -172,9 +176,9 @@ get_removed_hosts() {
   read_removal_plan "${database}" '.hosts | join(",")'
 }
 
-# Exits if a node that is to be dropped could not be copied again from a surviving node, because dropping a node is
-# irreversible. The check is skipped if no copy will be needed, which is the case if all of the hosts are being retired
-# (--retire) and no node is being rebuilt (--rebuild).
+# Exits if a node that is about to be dropped could not be copied again from a surviving node. Dropping a node is
+# irreversible, so this must be checked first. No copy is needed if all the hosts are being retired (--retire) and no
+# node is being rebuilt (--rebuild), so the check is then skipped.
 require_nodes_can_be_rebuilt() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -186,10 +190,11 @@ require_nodes_can_be_rebuilt() {
   done
   if [[ -z "${nodes}" || -z "${replaced}${rebuilt}" ]]; then return 0; fi
   require_copyable_database "${database}" "${directory}/removal.json" \
-    "Nothing has been removed.${replaced:+ If no machine will replace it, add --retire ${replaced}}"
+    "Nothing has been removed.${replaced:+ If no machine will replace the lost host, add --retire ${replaced}}"
 }
 
-# Succeeds if the database has replicas, and a node that remains after the removal has no primary on a remaining host.
+# Succeeds if a database with replicas needs a promotion before the lost hosts can be removed. That is so if a surviving
+# node has no primary on any surviving host.
 is_awaiting_promotion() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -199,9 +204,8 @@ is_awaiting_promotion() {
   [[ "${state}" != 'ready' ]]
 }
 
-# Waits until every node that remains after the removal has a primary, because a database update fails otherwise. Does
-# not wait if the database is neither available nor degraded, or if its task is being cancelled, because its nodes may
-# then never get a primary.
+# Waits until every surviving node has a primary, because the database update would fail otherwise. Waits only for an
+# available or degraded database whose task is not being cancelled. Any other database may never get its primaries.
 wait_for_primaries() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -279,6 +283,7 @@ describe_host_removal_plan() {
   read_removal_plan "${database}" . | jq_format_actions -r
 }
 
+# Takes the lost hosts out of one database, by carrying out the actions in its removal-plan.json.
 remove_database_hosts() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -307,6 +312,7 @@ remove_database_hosts() {
   done
 }
 
+# Sends the database update that drops the instances on the lost hosts, after a last check that those hosts are off.
 send_host_removal_update() {
   local database="$1" lost_hosts="$2"
   local hosts nodes rebuilt dropped
@@ -332,6 +338,7 @@ send_host_removal_update() {
   remove_holds_of_dropped_nodes "${database}" "${nodes}"
 }
 
+# Deletes the etcd users of the instances that were dropped with the lost hosts.
 delete_removed_etcd_users() {
   local lost_hosts="$1"
   local database directory instances
@@ -356,9 +363,8 @@ delete_instance_etcd_users() {
   done
 }
 
-# Deletes what these scripts have saved in etcd about each database's last update, if that update removed hosts and has
-# completed. That entry is left behind when a script is interrupted during the update, and would make a later removal
-# look completed too.
+# Deletes etcd's record of each database's last update, if that update was a host removal and has completed. An
+# interrupted script leaves such a record behind, and it would make a later removal look completed too.
 clear_finished_removal_updates() {
   local database update
   for database in "${DATABASES[@]}"; do
@@ -369,15 +375,15 @@ clear_finished_removal_updates() {
   done
 }
 
-# Removes a host from the Control Plane, and then any etcd member that it still has, such as one from a failed join.
+# Removes a host from the Control Plane. Then removes any etcd member that the host still has, as after a failed join.
 remove_host_from_cluster() {
   local host="$1"
   local state task=''
   clear_finished_removal_updates
   state=$(probe_host_record "${host}")
   if [[ "${state}" != 'absent' ]]; then
-    # Earlier steps have already made changes, so if these checks fail, the script exits with 75 (try again) rather than
-    # 78 (refused, nothing changed).
+    # If these checks fail, exit with 75 (try again). Their usual status 78 (refused, nothing changed) would be wrong,
+    # because earlier steps have already made changes.
     (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_with_retry_status "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
@@ -403,9 +409,9 @@ exit_with_retry_status() {
   exit 75
 }
 
-# Records which etcd voting members remain after a host is removed. On a removal, Control Plane 1.0 writes only the
-# remaining members into every patroni.yaml, and does not add a server that joins later. With this record, a later
-# script can tell which databases need another update to add that server.
+# Records which etcd voting members remain after a host is removed. Control Plane 1.0 then rewrites every patroni.yaml
+# with only those members, and does not add a server that joins later. The saved list tells a later script which
+# databases need another update to add that server.
 record_remaining_voters() {
   local host="$1"
   local updates_databases voters database

@@ -1,6 +1,5 @@
-# Removes $hosts from an API request, together with the nodes and services that have no other host, and the node
-# $rebuilt. The removed nodes are also taken out of each service's target_nodes, which may name only existing
-# nodes.
+# Removes $hosts and the node $rebuilt from an API request. Nodes and services that have no host left are removed
+# too. The removed nodes are also taken out of each service's target_nodes, which may name only existing nodes.
 def remove_hosts($hosts; $rebuilt):
   (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts | select(.host_ids != []))
   | del(.spec.nodes[] | select(.name == $rebuilt)) | [.spec.nodes[].name] as $nodes

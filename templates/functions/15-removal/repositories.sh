@@ -22,9 +22,9 @@ require_reachable_repository() {
     'mount that directory or correct the network, then run this script again'
 }
 
-# Prints the number and the location of each backup repository that all nodes share and that this host cannot reach.
-# Only the directory or the TCP port is tested, because pgBackRest itself runs inside an instance. A repository that
-# this host does not use is skipped, because only the database's own hosts need to reach it.
+# Prints the number and location of each backup repository that this host cannot reach. Tests only repositories that all
+# nodes share. Also skips those that this host does not use, because only the database's own hosts need access. The test
+# covers only the directory or the TCP port, because pgBackRest itself runs inside an instance.
 list_unreachable_backup_repositories() {
   local database="$1" request_file="$2"
   local request places number place

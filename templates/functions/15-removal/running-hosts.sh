@@ -2,10 +2,10 @@
 #
 # Problem: the recovery keeps the Control Plane of a lost host stopped, so the API lists that host as down even after it
 # has booted with its disk. Its Postgres may then be running, with commits that no other node has.
-# Rule: if the host's old machine is seen running, its instances are dropped only if the operator confirms the removal
-# in spite of that, at the prompt or with --remove-running.
-# Reason: --replace declares that the disk is lost, which a running old machine contradicts. A mere answer from the
-# host's address does not contradict it, because the replacement may already have that address.
+# Rule: if the host's old machine is seen running, the operator must confirm that its instances are to be dropped
+# anyway. That is done at the prompt or with --remove-running.
+# Reason: --replace declares that the disk is lost, and a running old machine shows that it is not. An answer from the
+# host's address shows nothing, because the replacement may already have that address.
 
 # Exits unless each host that is to lose database instances shows no sign that its old machine is still running.
 # At a terminal the check is skipped, because report_lost_hosts_still_up puts a warning into the confirmation prompt.
@@ -17,12 +17,13 @@ require_old_machines_off() {
   if [[ -z "${signs}" ]]; then return 0; fi
   read -r host sign <<<"${signs}"
   die 78 "${host} is NOT OFF: ${sign}, so it may still have its database instances" \
-    "if it has its disk, run bash recover.sh there, and do not name it for removal. Only to drop its instances anyway, add --remove-running ${host}"
+    "if it has its disk, run bash recover.sh there instead of removing it. If you really want to drop its instances, add --remove-running ${host}"
 }
 
-# Prints a host and the evidence that its old machine is running, if the host has database instances. Prints nothing if
-# the host is expected to be running. That is so if --remove-running names it, or if it is a server that has returned
-# after a loss of quorum, and the inventory says to remove such servers and join them again (`rejoin: guide`).
+# Prints a host and the evidence that its old machine is running, if the host has database instances. Prints nothing for
+# a host that is expected to be running:
+#   - a host that --remove-running names
+#   - a server that returns after a loss of quorum, if the inventory says to remove and rejoin it (`rejoin: guide`)
 describe_unconfirmed_running_host() {
   local host="$1"
   local instances sign
@@ -56,11 +57,13 @@ report_lost_hosts_still_up() {
   done <<<"${signs}"
 }
 
+# Prints HOST KIND EVIDENCE if a machine answers for a lost host: see find_evidence_host_is_up.
 describe_lost_host_if_up() {
   local host="$1"
   if is_registered "${host}"; then printf '%s ' "${host}" && find_evidence_host_is_up "${host}"; fi
 }
 
+# Prints `old-machine` or `some-machine` and the evidence for it, or nothing if no machine answers for the host.
 find_evidence_host_is_up() {
   local host="$1"
   local sign address url

@@ -27,9 +27,9 @@ get_survivor_progress() {
   done
 }
 
-# Queries the replication progress of a primary, with retries, because the API can list a restarted primary before its
-# host name resolves again. The retries only keep the removal from being refused needlessly. They are therefore skipped
-# with --accept-divergence, or if another surviving node has already timed out.
+# Queries the replication progress of a primary. Retries, because the API can list a restarted primary before its host
+# name resolves again, and a failed query would block the removal. Retrying is pointless with --accept-divergence, or
+# after another surviving node has timed out, so only one attempt is made then.
 poll_replication_progress() {
   local database="$1" instance="$2"
   local awaited="${instance} to answer"
@@ -132,8 +132,8 @@ repair_surviving_nodes() {
 }
 
 # Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report.
-# Also deletes etcd's list of which node has missed which commits. That list would become misleading: a node that is
-# later copied from a survivor would lack the same commits, but would not be on the list.
+# Also deletes etcd's list of which node has missed which commits, because that list would become misleading. A new copy
+# of a survivor would lack the same commits, but would not be on the list.
 accept_node_divergence() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

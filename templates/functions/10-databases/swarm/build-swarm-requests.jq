@@ -1,7 +1,7 @@
-# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
-# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
-# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
-# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+# Builds the Docker API requests that recreate a database's missing networks and services, as lines of KIND NAME BODY.
+# Reads the database's resources. $networks and $services list the existing names, one per line.
+# A network keeps its old subnet, because pg_hba.conf depends on it. A service is pinned to its host's new Swarm node id
+# from $nodes. It refers to networks by name, because their ids change. An instance in $stopped is scaled to 0.
 def listed($lines): IN($lines / "\n" | .[]);
 
 [.["swarm.network"][]? | select(.network_id != "")] as $stored

@@ -1,8 +1,8 @@
 # Finds or starts a container in which to run psql. Postgres admits its superuser only from the database's own overlay
 # network, and only Swarm services can attach to that network.
 
-# Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
-# may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
+# Prints a container on this host in which psql can reach the database, or nothing if none can be started. Swarm may
+# replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
 get_psql_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
@@ -19,9 +19,8 @@ get_psql_container() (
   echo "${container}"
 )
 
-# Prints the container of an idle Swarm service in which this script can run psql. The service is started if necessary,
-# and is removed when this script exits. If it has failed to start once, later calls print nothing instead of trying
-# again.
+# Prints the container of a helper Swarm service in which this script can run psql. Starts the service if necessary, and
+# removes it when this script exits. After one failed start, later calls print nothing and do not try again.
 ensure_psql_service() {
   local database="$1" instance="$2"
   local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
@@ -67,6 +66,7 @@ start_psql_container() {
   install_superuser_certificates "${database}" "${instance}" "${container}" && echo "${container}"
 }
 
+# Prints `container ID` once the helper service for psql is running, or else the state of its Swarm task.
 probe_psql_service() {
   local service="$1"
   local container
@@ -84,9 +84,8 @@ install_superuser_certificates() {
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# Creates the idle Swarm service in which this script runs psql. The service names its image by ID, because Swarm would
-# contact the registry to resolve a tag, and an unreachable registry would delay the recovery while applications are
-# waiting.
+# Creates the idle Swarm service in which this script runs psql. The service names its image by ID instead of by tag.
+# For a tag, Swarm would contact the registry, which would delay the recovery if the registry is unreachable.
 create_psql_service() {
   local database="$1" service="$2"
   local option_lines image node
@@ -126,6 +125,7 @@ remove_psql_service() {
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
+# Removes the helper services for psql that this script is responsible for. A parent script removes its own.
 remove_own_psql_services() {
   local file
   for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
@@ -155,6 +155,7 @@ run_in_temporary_service() (
   return "${status}"
 )
 
+# Prints the state of a Swarm service's task, such as Running or Failed.
 probe_service_task() {
   local service="$1"
   local state

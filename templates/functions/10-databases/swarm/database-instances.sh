@@ -31,6 +31,7 @@ describe_how_to_stop_instances() {
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
 
+# On Swarm, any database can be queried from here, because psql runs in a container on the database's own network.
 can_query_database() { true; }
 
 # Runs queries in one psql session on an instance, which may be on any host, and prints their results. The superuser may
@@ -61,8 +62,8 @@ get_connection_string() {
   echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
 
-# Dumps an instance's database to a file, in pg_dump's custom format. pg_dump must run in a container on this host. The
-# output of a container on another host would have to be read from its service's log, which cannot carry binary data.
+# Dumps an instance's database to a file, in pg_dump's custom format. pg_dump must run in a container on this host. On
+# another host, its output could only be read from a Swarm service's log, which cannot carry binary data.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   local connection container
@@ -77,9 +78,9 @@ dump_instance() {
     pg_dump -wFc -d "${connection}" >"${file}"
 }
 
-# Prints those of the given instances that Swarm is running, but whose DNS names do not resolve in the database's
-# network. Swarm can fail to publish the name of a container that starts while the Swarm has no leader. psql has no
-# distinct exit status for that failure, so its error message is checked.
+# Prints each of the given instances that is running but has no DNS name in the database's network. Swarm can fail to
+# publish the name of a container that starts while the Swarm has no leader. psql has no distinct exit status for that
+# failure, so its error message is checked.
 list_unresolved_instances() {
   local database="$1" instances="$2"
   local instance error service state

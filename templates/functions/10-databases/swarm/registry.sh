@@ -1,8 +1,8 @@
 # Checks that the image registry is reachable. The Control Plane contacts the registry when it updates a database, even
 # if every host already has the image.
 
-# Exits if the spec names an image explicitly and the registry does not answer. Each host of the database looks such an
-# image up in the registry before it accepts an update.
+# Exits if the database's spec names an image explicitly and the registry does not answer. The update would be rejected
+# anyway, because each host of the database first looks that image up in the registry.
 require_registry_for_spec_images() {
   local database="$1" request_file="$2"
   local images hosts

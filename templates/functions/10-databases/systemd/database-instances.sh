@@ -46,8 +46,8 @@ dump_instance() {
   run_postgres_client 86400 "${database}" "${instance}" "${database_name}" "${program:-pg_dump}" -wFc >"${file}"
 }
 
-# Prints the path of the newest pg_dump on this host, because pg_dump refuses to dump a server that is newer than
-# itself. The pg_dump in PATH may be older: on Debian, it has the version of the default Postgres cluster.
+# Prints the path of the newest pg_dump on this host, because pg_dump refuses to dump a newer Postgres server. The
+# pg_dump in PATH may not be the newest: on Debian, it has the version of the default Postgres cluster.
 find_newest_pg_dump() {
   local in_path program version
   in_path=$(type -P pg_dump) || in_path=''
@@ -58,14 +58,14 @@ find_newest_pg_dump() {
   done | sort -V | sed -n '$s/^[^ ]* //p'
 }
 
-# Runs psql or pg_dump against an instance, as the superuser. The certificate comes from etcd, because this host may be
-# a new machine.
+# Runs psql or pg_dump against an instance, as the superuser. The superuser's certificate comes from etcd, because this
+# host may be a new machine that has no copy on disk.
 run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection directory search_path='' status=0
-  # Several queries can run at once, so the certificate files are named after this process. They are not kept in a
-  # background job's own directory, whose name may be DATABASE:NODE. libpq would mistake a key path that contains a
-  # colon for the name of an OpenSSL engine.
+  # Name the certificate files after this process, because several queries can run at once. Avoid a background job's own
+  # directory, whose name may be DATABASE:NODE. libpq would mistake a key path with a colon for the name of an OpenSSL
+  # engine.
   local certificates="${SHARED_SCRATCH:-${SCRATCH}}/query.${BASHPID}"
   access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ <<<"${access}"
@@ -81,8 +81,8 @@ run_postgres_client() {
   return "${status}"
 }
 
-# Writes the superuser's certificates and key from get_instance_credentials to files named PREFIX.NAME. PREFIX must be
-# on a file system in memory, so that the key never reaches a disk.
+# Writes the superuser's certificates and key to files named PREFIX.NAME. The argument `access` is a line from
+# get_instance_credentials. PREFIX must be on a file system in memory, so that the key never reaches a disk.
 write_superuser_certificates() {
   local access="$1" prefix="$2"
   local ca certificate key

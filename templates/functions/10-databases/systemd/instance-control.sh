@@ -1,5 +1,6 @@
 # Stops and starts the Postgres instances on this host, and reads the WAL of a stopped one.
 
+# Exits unless the instance is on this host. On systemd, a script cannot stop an instance on another host.
 require_can_stop_instance() {
   local instance="$1" host="$2"
   if [[ "${host}" != "${HOST}" ]]; then

@@ -1,10 +1,10 @@
-# Corrects pg_service.conf, in which Spock looks up the other nodes, after a host has moved to a new address. The
-# Control Plane corrects that file only in a database update, which comes too late: the scripts need replication to work
-# before then, to check a promoted node and to copy missing rows between the surviving nodes.
+# Corrects pg_service.conf after a host has moved to a new address. Spock looks up the other nodes in that file. The
+# Control Plane corrects it only in a database update, but the scripts need working replication before then. They use
+# replication to check a promoted node, and to copy missing rows between the surviving nodes.
 
-# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. SQL is used because it works
-# from another host: when a script ran on the primary's own host, the addresses of hosts that return later were still
-# unknown. A node that does not answer is corrected by a later call, or by the next database update.
+# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. This uses SQL so that it works
+# from any host, because a returning host's address is not known until that host is back. A node that does not answer is
+# corrected by a later call, or by the next database update.
 update_subscription_addresses() {
   local database="$1"
   local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected

@@ -8,4 +8,5 @@ get_instance_parent_directory() {
   echo "${directory:-/}"
 }
 
+# Prints the UTC offset of the Control Plane's clock. On systemd, it uses this host's time zone.
 get_control_plane_utc_offset() { date +%z; }

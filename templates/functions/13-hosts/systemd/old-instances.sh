@@ -7,16 +7,16 @@ list_instance_directories() {
   done
 }
 
-# Disables the Patroni unit of a dropped instance. That was impossible when this host was removed from the cluster,
-# because the host was down. If it stayed enabled, the unit would start a writable primary at every boot.
+# Stops and disables the Patroni unit of a dropped instance, which would otherwise start a writable primary at every
+# boot. The unit could not be disabled when this host was removed from the cluster, because the host was down.
 stop_old_instance() {
   local instance="$1"
   # Change: systemctl disable --now patroni-<instance>.service
   run systemctl disable --now "patroni-${instance}.service"
 }
 
-# Moves the unit file of a dropped instance away. This must come after its data has been moved, because a rerun finds
-# the data directory through the unit file.
+# Moves the unit file of a dropped instance away. Move the instance's data first, because a rerun after an interruption
+# needs the unit file to find that data.
 remove_old_instance_unit() {
   local instance="$1"
   # Change: mv /etc/systemd/system/patroni-<instance>.service ${RUN_DIR}/...

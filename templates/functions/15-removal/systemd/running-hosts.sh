@@ -1,6 +1,6 @@
-# Prints evidence that a host's old machine is running, or nothing if there is none. The evidence is that the port of
-# one of its Postgres instances is open. The old machine starts those at boot, even if the start guard keeps its Control
-# Plane stopped, whereas a replacement machine has no instances yet.
+# Prints evidence that a host's old machine is running, or nothing if there is none. The evidence is an open port of one
+# of its Postgres instances. The old machine starts its instances at boot, even if the start guard keeps its Control
+# Plane stopped. A replacement machine has no instances yet.
 describe_running_old_machine() {
   local host="$1"
   local instances database instance port address url
