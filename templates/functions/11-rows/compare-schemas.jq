@@ -1,6 +1,6 @@
-# Prints a sentence for each difference between the schemas of a database's nodes. Reads `schemas`, with one {node,
-# schema, local} for each node. Skips the `local` tables, which some node does not replicate: find-metadata-drift.jq
-# reports those as a difference in replication sets.
+# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` has one {node,
+# schema, local} for each node. `local` lists the tables that the node does not replicate. Those tables are skipped
+# here, because find-metadata-drift.jq already reports them.
 # These sentences are a stored format: etcd keeps those that the operator has approved, so do not reword them.
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));

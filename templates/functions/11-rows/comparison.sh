@@ -1,9 +1,9 @@
-# Compares the rows of a database's nodes. One session, in the database `postgres` of one primary, reads from all nodes.
-# So no table data passes through this script, and the session's transaction does not block VACUUM in the application's
-# database. The work is split into calls of a few seconds, each of which resumes where the last one stopped.
+# Compares the rows of a database's nodes. A single Postgres session reads from all nodes, so no table data passes
+# through this script. The session runs in the database `postgres` of one primary, where it cannot block VACUUM of the
+# application's tables. The script calls psql for a few seconds at a time, and each call resumes the comparison.
 #
 # The input of a comparison is the file request.json:
-#   nodes                 [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the session runs on the first
+#   nodes                 [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the first node runs the session
 #   losses                the ranges of commits that the nodes have missed
 #   tables, is_total      further tables to compare, and whether to compare all tables
 #   checked, accepted, earlier_gaps   from the saved result of the previous comparison: see build-verdict.jq
@@ -11,8 +11,7 @@
 #   used                  the --approve IDs that have already been applied
 #   closing_rule          the line of pg_hba.conf that closes a new copy of a node to clients
 
-# Sets NODE_SESSION_SETUP_SQL to the SQL that a row comparison first runs on each node, to define its temporary tables
-# and functions.
+# Sets NODE_SESSION_SETUP_SQL to the SQL that defines a row comparison's temporary tables and functions on each node.
 build_node_session_setup_sql() {
   # Change: psql CREATE TEMP TABLE ... (in sessions of its own on each primary, even in a dry run)
   NODE_SESSION_SETUP_SQL="${SQL_PREPARE_SESSION}${SQL_DESCRIBE_TABLES}"
@@ -52,8 +51,8 @@ run_row_comparison_sql() {
   return "${status}"
 }
 
-# Terminates the Postgres sessions of a row comparison, because they would keep running after psql has exited. This also
-# runs when the script exits.
+# Terminates the Postgres sessions of a row comparison, because they would keep running after psql has exited. The
+# script also calls this function when it exits.
 terminate_comparison_sessions() {
   local sql stopped
   if ((${#COMPARISON[@]} == 0)); then return 0; fi
@@ -67,9 +66,9 @@ terminate_comparison_sessions() {
   COMPARISON=()
 }
 
-# Compares rows until there is a repair plan or the deadline has passed, and writes plan.json (see
-# sql_advance_comparison). Fails if the nodes could not be compared. A range of keys that is already being compared may
-# overrun the deadline by up to DEADLINE_FRESH.
+# Compares the nodes' rows, and writes the resulting repair plan to a file (sql_advance_comparison lists its fields).
+# Fails if the nodes could not be compared. At the deadline, it stops with an unfinished plan. The step in progress may
+# take up to DEADLINE_FRESH seconds longer.
 plan_row_repair() {
   local database="$1" deadline="$2"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
@@ -107,6 +106,7 @@ drop_comparison_schema() {
     || warn "could not drop the schema plan_comparison in the database postgres of ${instance}"
 }
 
+# Prints a database's planned row changes. If `is_final` is true, also prints the operator's remaining choices.
 show_repair_plan() {
   local database="$1" is_final="$2"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
@@ -125,8 +125,8 @@ show_row_lookup_queries() {
   jq_format_lookups -r "${plan_file}" | while IFS= read -r line; do print_line "  ${line}"; done
 }
 
-# Writes the planned row changes to the nodes. Each node logs its changes under the given repair ID, for --undo. If
-# `nodes_to_undo` is given, undoes that repair on those nodes instead. Saves the result in outcome.json.
+# Writes a repair plan's row changes to the nodes, and saves the result in outcome.json. Each node logs its changes
+# under the name in the argument `repair`, for --undo. If `nodes_to_undo` is given, this undoes that repair instead.
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql

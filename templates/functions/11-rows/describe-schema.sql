@@ -1,7 +1,8 @@
--- Returns this node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate.
--- Reads only the catalogs. Materialized views and sequences are left out, because each node has its own, and so are the
--- objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
--- is the form that is saved with a backup for later comparison.
+-- Describes this node's schema, from the catalogs alone. Returns:
+--   schema    {OBJECT: {PART: DEFINITION}}, where a part is a column, an index, a grant and so on
+--   local     the tables that this node does not replicate
+--   digests   {OBJECT: {definition: HASH}}, a short form of both. Backups save it for a later comparison
+-- Materialized views and sequences are left out, because each node has its own. So are the objects of extensions.
 --
 -- Equal schemas can look different. Copying a node dumps its SQL expressions and parses them again, which moves casts
 -- and parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are

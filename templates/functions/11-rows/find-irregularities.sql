@@ -2,21 +2,21 @@
 -- application table.
 --   has_discards   Spock has discarded transactions
 --   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
---   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
---                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
---   timelines      the timelines that have begun during the incident or in the day before it, each with the checksum
---                  of its history file. That day is counted back from the node's last own commit before the recovery
---                  (found by sampling), because a node with replicas stops committing when quorum is lost
+--   replayed       the range of transaction IDs that may have been applied twice after a crash or promotion, or null.
+--                  It is empty if this incident had a crash that is too far back to search
+--   timelines      the timelines that have begun since one day before the outage, with their history files' checksums.
+--                  A node with replicas stops committing when quorum is lost. So the outage is dated by the node's
+--                  last own commit before the recovery, which is found by sampling
 --   is_copy        this instance's data began as a copy of another instance or of a backup
 --
--- A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
--- repeated commit time, typically after later times. That is only a suspicion, for these reasons:
--- - Spock also repeats the latest time whenever it saves its progress. So only the WAL can tell whether the last commit
---   before a crash was applied twice.
--- - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. That start is
---   located by the node's own commits, because replicated commits carry the time of another node's clock.
--- - With delta-apply columns, an old time also reappears after any conflict. There, a repeat counts only if the crash
---   lies between the two commits.
+-- A replicated commit keeps its original commit time. So a commit that was applied twice shows up as a repeated commit
+-- time, typically out of order. A repeated time is only a suspicion, for these reasons:
+-- - Spock also repeats the latest commit time whenever it saves its progress. So only the WAL can tell whether the last
+--   commit before a crash was applied twice.
+-- - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. The node's
+--   own commits are used to find that start, because replicated commits carry the time of another node's clock.
+-- - With delta-apply columns, any conflict also repeats an old time. So in a database with such columns, a repeat
+--   counts only if the crash lies between the two commits.
 WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
   incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
   outage AS (

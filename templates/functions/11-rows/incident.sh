@@ -14,8 +14,8 @@ get_incident_age() {
   echo "$((now > began ? now - began : 0))"
 }
 
-# Prints when the incident began, in epoch seconds. That is taken to be the start of the current recovery, or of the
-# earliest recovery attempt in the 24 hours before it.
+# Prints when the incident began, in epoch seconds. This is normally the start of the current recovery. If other
+# recoveries were attempted in the 24 hours before, it is the start of the first attempt.
 get_incident_start() {
   local current first file began
   if has_marker_file id; then
@@ -32,6 +32,7 @@ get_incident_start() {
   echo "${first}"
 }
 
+# Saves the time at which the incident began in etcd, where the other hosts can read it.
 publish_incident_start() {
   local began
   began=$(get_incident_start)

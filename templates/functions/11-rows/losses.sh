@@ -3,8 +3,8 @@
 #   {node, origin, after, before}    the origin's commits between these two times
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# Records in etcd that a node has missed a range of another node's commits. This has to be saved now, because the
-# replication positions that reveal it will soon be overwritten, and the rows cannot be compared until all nodes are up.
+# Records in etcd that a node has missed a range of another node's commits. The rows cannot be compared until all nodes
+# are up. By then, the replication positions that reveal the missed commits will have been overwritten.
 record_missed_commits() {
   local database="$1" loss="$2"
   local name
@@ -29,8 +29,8 @@ delete_missed_commit_records() {
 }
 
 # Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
-# tables, and verification repeats it until the operator deletes its file. The timestamp makes the warning count as new,
-# even if the rows were already compared after an identical earlier one.
+# tables. Verification keeps showing the warning until the operator deletes its file. Each warning gets a timestamp, so
+# that a repeat of an earlier warning also counts as new.
 save_missing_rows_warning() {
   local database="$1" note="$2"
   local time
@@ -39,9 +39,9 @@ save_missing_rows_warning() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
 }
 
-# Records in etcd that a promotion has been checked for skipped commits. After any promotion without this record,
-# verification compares all tables. `timeline` identifies the promotion by the Postgres timeline that it began, as
-# DATABASE:NODE/CHECKSUM, with the checksum of the timeline's history file.
+# Records in etcd that a promotion has been checked for skipped commits. Without this record, verification would compare
+# all tables. The argument `timeline` has the form DATABASE:NODE/CHECKSUM. CHECKSUM is that of the timeline history file
+# that Postgres wrote at the promotion.
 record_checked_timeline() {
   local timeline="$1"
   # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>

@@ -1,5 +1,5 @@
-# Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
-# databases start it through these functions.
+# Only the repair script reads or writes application rows. Other scripts start it through these functions, when they
+# remove a host, add a node or verify the databases.
 
 # Exits unless the options for row repair name only databases that exist.
 # Otherwise a misspelled database name would silently leave that database's rows unrepaired.
@@ -11,7 +11,7 @@ require_valid_repair_options() {
   done
 }
 
-# Prints the nodes, separated by commas, that an option of the form DB=NODE,DB=NODE names for a database.
+# Prints a database's nodes from an option of the form DB=NODE,DB=NODE, separated by commas.
 get_node_from_option() {
   local flag="$1" database="$2"
   if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -19,8 +19,8 @@ get_node_from_option() {
     <<<"${OPTIONS["${flag}"]}"
 }
 
-# Prints the node that --source-of-truth names for a database, or nothing. Exits if that node is not among the surviving
-# `nodes`, because the comparison would treat an unknown name as a node without any rows.
+# Prints the node that --source-of-truth names for a database, or nothing. Exits if that node is not in the argument
+# `nodes`, which lists the surviving nodes. The comparison would treat an unknown name as a node without any rows.
 get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices

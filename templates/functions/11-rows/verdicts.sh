@@ -13,10 +13,10 @@ save_comparison_result() {
   run etcdctl_timed put "plan-recovery/verdicts/${database}" <<<"${verdict}"
 }
 
-# Collects the evidence that decides whether a database's rows must be compared. Takes the primaries as {NODE:
-# INSTANCE}. Fails, or prints an object with the last comparison's result (`verdict`), the recorded missed commits
-# (`losses`), the saved warnings about missing rows (`notes`), and each node's result of sql_find_irregularities
-# (`nodes`).
+# Collects the evidence that decides whether a database's rows must be compared. The argument `primaries` is {NODE:
+# INSTANCE}. Fails, or prints an object with these fields:
+#   verdict   the result of the last comparison     notes   the saved warnings about missing rows
+#   losses    the recorded missed commits           nodes   each node's result of sql_find_irregularities
 gather_row_divergence_evidence() {
   local database="$1" database_name="$2" primaries="$3"
   local verdict losses age listing instance checked sql answers notes=''

@@ -1,16 +1,15 @@
 # recover.sh does not exit with 0 while verification finds that a database needs a repair or is at risk. The operator
 # can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
-# An acceptance expires when the finding disappears or the recovery ends, so a finding that comes back is reported
-# again.
+# An acceptance expires when the finding disappears or the recovery ends. A finding that returns is reported again.
 
-# Flags the findings in REPORTS that the operator has accepted. If a database has other findings that can be accepted,
-# adds the --accept ID for them. `mode` is `preview` if the reports' new warnings about missing rows have not been saved
-# yet, and otherwise `apply`.
+# Updates the databases' verification reports (REPORTS) with the findings that the operator has accepted. A report with
+# further acceptable findings gets an --accept ID for them. The argument `mode` is normally `apply`. It is `preview` if
+# verification has not saved its new warnings about missing rows.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
-  # Offer no ID on any other host. --accept is given to recover.sh on the recovery host, which cannot query the
-  # databases that have to be verified elsewhere.
+  # Offer an --accept ID only on the recovery host, because only recover.sh on that host takes the option. A database
+  # that is verified on another host cannot be queried from there, so its ID would be useless.
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
   databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
   for database in ${databases}; do
@@ -24,6 +23,7 @@ mark_accepted_findings() {
   warn_of_unknown_acceptance_ids "${ids}"
 }
 
+# Prints a database's verification report, with a stable identity for each finding that the operator can accept.
 identify_findings() {
   local database="$1" mode="$2"
   local notes=''
@@ -33,8 +33,7 @@ identify_findings() {
   jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
 }
 
-# Prints the --accept ID for those findings of a database's verification report that the operator has not accepted yet,
-# or nothing if there are none.
+# Prints the ID with which the operator can --accept a database's remaining findings, or nothing if none remain.
 get_acceptance_id() {
   local database="$1" report="$2"
   local unaccepted
@@ -43,6 +42,7 @@ get_acceptance_id() {
   get_approval_id "${database}" "${RECOVERY_ID} ${unaccepted}" || die_etcd_unreadable
 }
 
+# Saves in etcd which findings the operator has accepted, for each database where that list has changed.
 save_changed_acceptances() {
   local changed report
   changed=$(jq -c 'select(any(.actions[]; . == "accept"))' <<<"${REPORTS}")
@@ -71,6 +71,6 @@ warn_of_unknown_acceptance_ids() {
   local id
   for id in ${given//,/ }; do
     if is_listed "${id}" "${ids}"; then continue; fi
-    warn "--accept ${id} accepts nothing, because that ID has been used, or the findings have changed since it was shown"
+    warn "--accept ${id} accepts nothing. Either that ID has been used, or the findings have changed since it was shown"
   done
 }

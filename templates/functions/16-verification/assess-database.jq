@@ -1,7 +1,9 @@
-# Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
-# no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
-# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. `failovers` lists
-# the Patroni failovers that may have skipped commits, and so require a comparison of all tables.
+# Applies the verification rules to the facts about a database, without running any query. The input is an array of
+# objects, which are merged. Prints the database's report, which is the facts plus these fields:
+#   findings, status   what is wrong, and the database's verdict
+#   actions            what the script does about the findings with --apply
+#   is_settled         false if waiting and checking again could change the result
+#   failovers          the Patroni failovers that may have skipped commits, and so require a comparison of all tables
 include "failovers";
 include "rules";
 
@@ -35,10 +37,11 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
   ($replicas[] | snapshot_rules($db)),
   (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-# Collect the warnings that rows may be missing (`notes`) which still have to be saved. A warning that is already
-# saved is skipped, unless it comes from a health fault and the rows have been compared since it was saved. Rows are
-# never compared during such a fault, so the fault must have happened again. Warnings that other hosts have left in
-# etcd are always saved.
+# Collect the warnings about missing rows (`notes`) that have to be saved:
+# - each warning that is not saved yet
+# - each warning that another host has left in etcd
+# - a saved warning about a health fault, if the rows have been compared since. Rows are never compared during
+#   such a fault, so the fault must have happened again
 | [.notes[]?] as $listed
 | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
 | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);

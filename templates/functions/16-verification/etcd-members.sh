@@ -1,14 +1,14 @@
 # Makes sure that every running Patroni knows the etcd members that have joined since the restore.
 #
-# Patroni asks the restored etcd for its members while the recovery host is the only member, and caches that list for
-# ten TTLs. Neither a reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries
-# step down although etcd has quorum.
-# Patroni does refresh the list as soon as its etcd member refuses a connection. So the scripts restart the recovery
-# host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but its member key
-# shows that it has reconnected after the restart: see leases.sh.
+# After a restore, the recovery host is etcd's only member. Patroni caches that member list for ten TTLs, and neither a
+# reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries step down although etcd
+# has quorum.
+# Patroni does refresh the list when its etcd member refuses a connection. So the scripts restart the recovery host's
+# Control Plane, or else wait until the cached list has expired. Patroni does not publish its list. Its member key in
+# etcd shows that it has reconnected after the restart: see leases.sh.
 
-# Saves etcd's voting members to a file if they have changed, so that the file's age shows how long Patroni has had to
-# learn of them.
+# Saves etcd's voting members to a file whenever they change. The file's age then shows how long Patroni has had to
+# learn of the new members.
 record_voting_members() {
   local voters
   voters=$(list_voting_members | sort) || die_etcd_unreadable
@@ -22,8 +22,8 @@ are_voters_recorded() {
   has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
 }
 
-# Prints for how many seconds a Patroni may still know too few etcd members to survive the next failure. `voters` is the
-# output of list_voting_members. `records` is that of read_etcd_database_state, if the caller has it.
+# Prints the seconds until every Patroni is sure to know enough etcd members to survive the next failure. The argument
+# `voters` is the output of list_voting_members. The optional `records` is the output of read_etcd_database_state.
 get_seconds_until_members_are_known() {
   local voters="$1" records="${2:-}"
   local lifetime recorded now age=0
@@ -40,9 +40,9 @@ get_seconds_until_members_are_known() {
 
 # Succeeds if a running Patroni may have cached too few etcd members to survive the next failure. That can happen only
 # after a restore, and matters only with three or more members.
-# Three or four members survive one failure, so Patroni needs to know two. It does once the recovery host has restarted:
-# it has then either refreshed its list, or was connected to a second member. With five or more members, every member
-# must have restarted.
+# Three or four members survive one failure, so Patroni needs to know two. A restart of the recovery host's Control
+# Plane ensures that: Patroni either refreshes its list, or was already connected to a second member. With five or more
+# members, every member must have restarted.
 may_patroni_lack_members() {
   local voters="$1"
   local host
@@ -68,9 +68,9 @@ should_restart_for_patroni() {
   ((remaining > 60))
 }
 
-# Succeeds if another voting member is at the address that it had before the incident. While the recovery host is
-# restarting, Patroni falls back on the addresses that it was started with. If none of them answered, the restart could
-# make primaries step down.
+# Succeeds if another voting member still has its address from before the incident. The recovery host's Control Plane is
+# safe to restart only then. During the restart, Patroni falls back on its original etcd addresses, and primaries may
+# step down if none answers.
 has_voter_at_former_address() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -81,6 +81,7 @@ has_voter_at_former_address() {
   return 1
 }
 
+# Waits until every Patroni's cached list of etcd members has expired, so that it knows the new members.
 wait_until_members_are_known() {
   local voters remaining
   voters=$(list_voting_members) || die_etcd_unreadable

@@ -1,4 +1,4 @@
-# Reads the etcd endpoints from a patroni.yaml, and returns the names of the voting members that are not among them.
+# Returns the voting members of etcd that a patroni.yaml does not list. The input is that file's etcd endpoints.
 # $voters is the output of list_voting_members.
-def list_unknown_servers($voters):
+def list_voters_not_in_config($voters):
   [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];

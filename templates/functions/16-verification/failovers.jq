@@ -1,9 +1,10 @@
 # Lists the recent failovers of a database's nodes that have not been checked for skipped commits. When Patroni
 # fails over by itself, a subscriber can skip the new primary's first commits, and the replication positions soon
 # show no trace of that.
-# Each promotion begins a timeline, and Patroni records its leader. If the leader is the same as on the previous
-# timeline, it has only restarted, and nothing was skipped. If the leader is unknown, a failover is assumed. Patroni
-# does not record the first timeline's leader, but that is the only instance whose data is not a copy.
+# Each promotion begins a timeline, and Patroni records that timeline's leader. If two timelines in a row have
+# the same leader, the leader has only restarted, and nothing was skipped. If a leader is unknown, a failover is
+# assumed. Patroni records no leader for timeline 1. That leader is recognized as the only instance whose data is
+# not a copy.
 def list_unchecked_failovers($primaries):
   [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
     | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders

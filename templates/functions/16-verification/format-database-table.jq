@@ -1,5 +1,5 @@
-# Formats an array of database reports as a table, with one line for each finding. Remarks below the table name the
-# databases whose rows were not compared, because `ok` alone would not reveal that, and say how to accept findings.
+# Formats an array of verification reports as a table, with one line for each finding. Remarks below the table say how
+# to accept findings. They also name the databases whose rows were not compared, because `ok` does not reveal that.
 include "natural-order";
 
 sort_by(.id | natural_key) | (.[].findings[] | select(.is_accepted).text) |= "accepted: \(.)"
@@ -13,4 +13,4 @@ sort_by(.id | natural_key) | (.[].findings[] | select(.is_accepted).text) |= "ac
   ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
   ($uncompared | map(select(.status == "ok").id) | select(. != [])
     | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
-  ($acceptable[] | "Only if \(.id) should stay as the table describes it, accept these findings with: bash recover.sh --accept \(.acceptance_id)")
+  ($acceptable[] | "To leave \(.id) as the table describes it, you can accept these findings with: bash recover.sh --accept \(.acceptance_id)")

@@ -1,7 +1,7 @@
-# Selects the verification report of $database, and gives an `identity` to each finding that the operator can accept.
-# That is its rule and the values that it is about, and never its wording. The saved warnings about missing rows ($notes)
-# are identified by their stored lines, which have timestamps. A preview has not saved its new warnings, so those are
-# taken from the report's actions.
+# Prints the verification report of $database, with an `identity` for each finding that the operator can accept. The
+# identity is the rule's name plus the affected objects, so an acceptance survives a change of wording. Warnings about
+# missing rows are instead identified by their saved lines ($notes), which have timestamps. If $mode is `preview`, the
+# new warnings have not been saved, so they are taken from the report's to-do list, `actions`.
 select(.id == $database)
 | [select($mode == "preview").actions[] | select(startswith("note "))] as $unsaved
 | (.findings[] | select(.status | IN("repair", "at risk"))) |= (.identity =

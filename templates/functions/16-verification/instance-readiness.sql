@@ -2,10 +2,10 @@
 --   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
 --   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
 --                    until its initial synchronization has finished
---   lacks_snapshots  Spock could give the copied slots a consistent snapshot, but does not, because the setting that
---                    names their database is empty
---   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` is the
---                    parameter that requires them, `absent` lists their slots, and `others` is its value without them
+--   lacks_snapshots  spock.failover_slots_database is empty, so Spock gives a replica's copies of the slots no
+--                    consistent snapshot
+--   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` names the
+--                    parameter that requires them. `absent` lists their slots, and `others` lists the remaining slots
 WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
   standbys AS (
     SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,

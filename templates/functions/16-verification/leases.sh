@@ -1,6 +1,6 @@
-# Checks that every Patroni is still connected to etcd. Postgres alone cannot show that: it looks healthy for a while
-# after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
-# disappears from etcd when its lease expires.
+# Checks that every Patroni is still connected to etcd. Postgres cannot show that: it looks healthy for a while after
+# its Patroni has lost etcd, and forever in failsafe mode. The reliable sign of a lost connection is in etcd, where
+# Patroni's member key disappears when its lease expires.
 
 # Prints how many seconds to wait before a member key in etcd proves that its Patroni is connected. When etcd restarts,
 # the new leader renews every lease. So the key of a Patroni that has failed to reconnect stays in etcd for one TTL
@@ -34,9 +34,9 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# To save time, the databases are first checked while the script waits for stale Patroni leases to expire. This function
-# prints the reports of that early check that are still valid. No Patroni member or leader may have changed since, and a
-# report must be neither BROKEN nor waiting for something to catch up.
+# Prints the verification reports that can be reused from an early check of the databases. That check runs during the
+# wait for stale Patroni leases to expire, to save time. No report is reused if a Patroni member or leader has changed
+# since. Nor is a report that is BROKEN, or that is waiting for something to catch up.
 filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members

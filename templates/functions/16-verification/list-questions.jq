@@ -1,10 +1,10 @@
 # Verification queries a database's instances in three rounds. Prints INSTANCE QUERY ARGUMENT for each query of $round:
-#   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
-#              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
-#   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove
-#              nothing about an idle primary. A replica can be streaming although its history has diverged from its
-#              primary's, so each of the two is also checked for the latest commits of the other
-#   arrivals   checks that the sync events have arrived and the segments are archived, and then looks for signs that
+#   states     reads each instance's role and WAL positions. This round must precede the sync events. Otherwise a
+#              subscriber that is ahead of its provider's WAL would seem to have received an event that it skipped
+#   probes     makes each primary send a sync event (a test message) and close a WAL segment, because statistics prove
+#              nothing about an idle primary. Also checks that each replica and its primary have each other's latest
+#              commits, because a replica can be streaming although it has diverged
+#   arrivals   checks that the sync events have arrived and the segments are archived. Then looks for signs that
 #              the nodes have diverged
 include "answers";
 

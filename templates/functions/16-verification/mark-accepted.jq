@@ -1,8 +1,9 @@
 # Reads a database's verification report, and sets `is_accepted` on the findings that the operator has accepted.
-# $id is the --accept ID for the remaining findings. If it is among the $given IDs, those findings are accepted too.
-# Otherwise it is offered as `acceptance_id`. If the accepted findings have changed, adds the action that saves them.
-# A finding that has disappeared loses its acceptance, unless the database is broken or could not be verified. In that
-# case some checks were skipped, so the finding may still apply.
+# $id is the --accept ID for the remaining findings. If the operator has passed that ID (in $given), those findings are
+# accepted too. Otherwise the ID is offered in the field `acceptance_id`. Any change adds the action `accept`, which
+# saves the accepted findings in etcd.
+# A finding that has disappeared loses its acceptance. The exception is a broken or unverified database: some of its
+# checks were skipped, so the finding may still apply.
 [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
 | ($id != "" and IN($id; ($given / ",")[])) as $is_given
 | (.blocker != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete

@@ -1,6 +1,6 @@
-# Reads the node metadata saved at the last backup, the facts about a database, and the instances' query results. Prints
-# two objects. The first is the facts merged with those results. The second has the nodes' replication metadata and
-# schemas, which are kept apart because they are large. Only compare_node_metadata_and_schemas needs them.
+# Merges the instances' query results into the facts that verification has about a database. Reads the node metadata
+# saved at the last backup, the facts, and the results. Prints the merged facts, and then a second object with the
+# nodes' replication metadata and schemas. Those are large, and only compare_node_metadata_and_schemas needs them.
 include "answers";
 
 input as $saved_metadata | read_answers | [.instances[] | select(.state.is_primary)] as $primaries

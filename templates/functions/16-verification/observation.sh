@@ -37,8 +37,8 @@ gather_database_facts() {
   if [[ -n "${silent}" ]]; then diagnose_unresponsive_instances "${database}" "${silent}"; fi
 }
 
-# Runs one of the three rounds of verification queries on a database's instances, and prints the results. `known` has
-# everything gathered so far, which determines the queries of this round: see jq_list_questions.
+# Runs one of verification's three rounds of queries on a database's instances, and prints the results. The argument
+# `known` has the facts and results so far, from which jq_list_questions chooses the queries.
 run_verification_query_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql

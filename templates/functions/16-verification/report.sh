@@ -1,4 +1,4 @@
-# Prints the final table of the databases, and fails if one is broken.
+# Prints the final table of the databases, and adds their verdicts to the event log and the summary.
 
 report_databases() {
   local reports="$1"

@@ -3,10 +3,10 @@
 # applies is reported.
 # A rule can add these fields to its finding:
 #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
-#   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
-#              every fault in the health of instances and replication, unless the fault is final
+#   settles    the finding may clear by itself, so the script waits and checks again. This is the default for
+#              faults of instances and replication, unless they have is_final
 #   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
-#   about      the values that tell this finding from others of its rule. The operator accepts a finding by these
+#   about      the objects that the finding concerns, such as a slot. An acceptance covers only these objects
 #   action     what the script does about the finding with --apply
 include "etcd-servers";
 include "failovers";
@@ -17,8 +17,11 @@ def rule($rule; $status; condition; cause; remedy):
 def run_on($node; $sql): "run on \($node): \($sql)";
 def quoted: "\u0027\(.)\u0027";
 def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
+
+# Whether the database was already in the state "failed" before the recovery.
 def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
+# Reports why a database could not be checked at all.
 def not_inspected_rules:
   rule("skipped"; "excused"; .blocker == "skipped"; "skipped with --skip-verification"; empty),
   rule("elsewhere"; "unknown"; .blocker == "elsewhere";
@@ -29,7 +32,8 @@ def not_inspected_rules:
     "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
   rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-# Since Control Plane 0.11, a stopped instance makes its database degraded.
+# Checks the states that the API reports. The state "degraded" is no fault here if an instance does not answer,
+# because since Control Plane 0.11, even a deliberately stopped instance causes that state.
 def database_rules:
   first(
     rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
@@ -155,13 +159,13 @@ def unreachable_provider_rules($db; $primaries): .node as $to
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
 # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node.
-# The script waits and checks again, because a replicated DDL statement may still be on its way. If the difference
-# comes from rebuilding the node, it waits only for a missing table, because nothing else would arrive by itself.
+# The script waits and checks again, because a replicated DDL statement may still be on its way. On a rebuilt node,
+# only a missing table can still arrive, so other differences are reported at once.
 def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
 # These rules check that a database which is healthy now would also survive the next failure without loss.
-def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
+def readiness_rules($db): (.readiness.etcd_hosts | list_voters_not_in_config($db.run.voters)) as $unknown
   | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
       "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
     rule("etcd-servers"; "at risk"; $unknown != [];
@@ -174,6 +178,7 @@ def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.
       "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
       + {about: [.node], note: "\(.node) may have discarded transactions without logging them"};
 
+# Warns while a running Patroni may still have an outdated list of etcd members.
 def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
   "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh")
   + {about: []};
@@ -189,6 +194,8 @@ def failover_rules: . as $db
       "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml")
       + {about: [.id]});
 
+# Checks that a replica has its primary's logical slots. Without them, subscribers would skip rows after a
+# failover.
 def takeover_rules($db; $primary):
   ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
     - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
@@ -203,17 +210,16 @@ def takeover_rules($db; $primary):
       $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true})
     + {about: [.id, $slots[]]};
 
-# Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
-# snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
-# slots.
+# Warns if a replica's copies of the logical slots have no consistent snapshot, because a failover could then
+# skip commits. A database with a single node has no subscribers, so it is not affected.
 def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   .readiness.lacks_snapshots and ($db.nodes | length) > 1;
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
-# Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients. A
-# node is also closed if somebody has resubmitted an old spec that still has the scripts' pg_hba rule for closing
-# it. The scripts have no record of such a node, so the suggested command has to include --database.
+# Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients.
+# Resubmitting an old spec can also close a node, if that spec still has the scripts' pg_hba rule. recover.sh
+# does not know of such a node, so the suggested command then includes --database.
 def unfinished_rules: . as $db
   | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -226,6 +232,7 @@ def unfinished_rules: . as $db
   (.postponed_hosts[]
     | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
+# Reports the replication slots that no subscriber uses.
 def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
   | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
     "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
@@ -248,9 +255,9 @@ def schema_rules($primaries):
       as $text | rule("schemas-differ"; "repair"; true; $text; empty)
       + {about: $new, settles: (.earlier_differences == null)} end;
 
-# Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
-# script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
-# decision, or that it refused to start. Only in the first case has it saved a new result in etcd.
+# Whether the rows have been compared in this run. The field `comparison` has the repair script's mode and exit
+# status. Status 78 is ambiguous: the repair script is either waiting for a decision, or has refused to start. So
+# status 78 counts only if the repair script has saved a new result in etcd.
 def is_compared: .comparison.mode == "apply"
   and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
@@ -260,8 +267,8 @@ def list_reasons_to_compare($primaries; $notes): .id as $id
       | "Patroni has failed over on \(.node) by itself, which can skip commits"),
     (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-# The rules for the saved result of the last row comparison (`verdict`). Only the first that applies is reported,
-# with all of its messages.
+# Reports on the saved result of the last row comparison (the field `verdict`). Only the first rule that applies is
+# reported, with all of its messages.
 def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
   [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
     "could not tell whether its nodes have missed any commits"; empty)],
@@ -278,5 +285,6 @@ def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings 
 def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
   and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
 
+# Reports on the database's rows, and requests a row comparison if one is needed.
 def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
   | comparison_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});

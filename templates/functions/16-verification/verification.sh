@@ -36,7 +36,7 @@ assess_databases() {
 }
 
 # Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
-# report once waiting can no longer change it, or when the time limit is reached. `purpose` is `verdict` for the final
+# report once waiting can no longer change it, or at the time limit. The argument `purpose` is `verdict` for the final
 # verification, or `opening` for the check before a new node is opened to clients.
 check_databases_until_stable() {
   local pending="$1" purpose="$2" limit="$3"
@@ -70,8 +70,8 @@ check_databases_until_stable() {
   echo "${reports}"
 }
 
-# Checks each database once, and prints its report. `records` has the etcd keys that the checks need, and `earlier` has
-# the reports of the previous attempt.
+# Checks each database once, and prints its report. The argument `records` has the etcd keys that the checks need. The
+# argument `earlier` has the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters unknown_for restart context batch failed='' source=''
@@ -110,6 +110,7 @@ has_requested_action() {
   is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
 }
 
+# Does what the verification reports ask for, such as saving a warning or restarting a Spock worker.
 run_verification_actions() {
   local reports="$1"
   local actions database action argument
@@ -135,7 +136,7 @@ run_verification_actions() {
   done <<<"${actions}"
 }
 
-# Records that the schemas differ on purpose. `approval` is the --approve ID, followed by the differences in base64.
+# Records that the nodes' schemas differ on purpose. The argument `approval` is "ID DIFFERENCES", the latter in base64.
 accept_schema_differences() {
   local database="$1" approval="$2"
   local id differences
@@ -157,8 +158,8 @@ restart_spock_apply_worker() {
   run query_instance "${database}" "${instance}" "${name}" "${sql}"
 }
 
-# Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
-# Then assesses that database again with the result, and updates REPORTS.
+# Runs the repair script for each database whose verification report asks for a row comparison. Then updates that report
+# in REPORTS with the result. The argument `mode` is `apply`, or `preview` for a dry run.
 compare_rows_where_needed() {
   local mode="$1"
   local to_compare database status failovers outcome report others
@@ -187,7 +188,7 @@ compare_rows_where_needed() {
 # shows which tables they wrote, so the repair script has to compare all tables.
 request_comparison_after_failover() {
   local database="$1"
-  info "Patroni has failed over by itself in database ${database}, which can skip commits, so this script asks for a comparison of all tables"
+  info "Patroni has failed over by itself in database ${database}, which can skip commits. All of its tables therefore need a comparison"
   OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
 }
 

@@ -1,8 +1,8 @@
 # Applies the plan that adds hosts back to a database, with one function for each action. These functions run in the
 # database's background job, where SCRATCH is the database's own directory.
 
-# Gives a database its replaced hosts back. Applies the first action of the plan, reads the database's state again, and
-# plans again, until no action is left.
+# Adds a database's replaced hosts back to it. Applies the first planned action, reads the database's state, and plans
+# again, until no action is left.
 add_hosts_back_to_database() {
   local database="$1"
   local action is_update known
@@ -12,8 +12,8 @@ add_hosts_back_to_database() {
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
-    # Reload the spec only if this action has updated the database. Each update first checks that the spec is unchanged
-    # since it was loaded, and a needless reload would hide somebody else's edit from that check.
+    # Reload the spec only if this action has updated the database. Each update first checks that nobody else has edited
+    # the spec since it was loaded. A needless reload would hide such an edit.
     is_update=$(read_current_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     observe_addition "${database}" "${known}"
@@ -22,6 +22,7 @@ add_hosts_back_to_database() {
   done
 }
 
+# Runs one planned action for adding hosts back to a database.
 apply_action() {
   local database="$1" action="$2"
   debug "Database ${database}: ${action}"
@@ -57,14 +58,15 @@ apply_action() {
   esac
 }
 
-# Prints the result of a jq filter on the current action, which is the first in the plan for adding hosts to a database.
+# Applies a jq filter to the current action, and prints the result. That action is the first in addition-plan.json, the
+# plan for adding hosts back to a database.
 read_current_action() {
   local filter="$1"
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
-# Saves the progress of adding hosts to a database, in the etcd key that lists what its removed hosts had. The new value
-# is a field of the current action: `record_before` before the action's update is sent, or `record` afterwards.
+# Saves in etcd how far adding hosts back to a database has got. The plan's current action has the value to save, and
+# the argument `field` selects it: `record_before` before the database update is sent, or `record` afterwards.
 save_addition_progress() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
@@ -80,6 +82,7 @@ undo_failed_host_addition() {
   save_addition_progress "${database}" record
 }
 
+# Sends the database update that adds the hosts back, and waits for it to finish.
 add_hosts() {
   local database="$1"
   local hosts closed resumed query=''
@@ -106,6 +109,7 @@ add_hosts() {
   save_addition_progress "${database}" record
 }
 
+# Edits Spock's catalogs on the existing nodes, so that a new node can be copied from them.
 prepare_copy_source_nodes() {
   local database="$1"
   local sources
@@ -114,12 +118,13 @@ prepare_copy_source_nodes() {
   omit_generated_columns "${database}" "${sources}"
 }
 
-# Flags each patroni.yaml as outdated in the Control Plane's etcd records, so that the next update rewrites the file
-# with the current etcd members. The API's force_update would do that too, but it first changes Patroni's etcd
-# passwords, so the primaries step down if the update then stalls.
-# Fails in three cases, in which the caller has to use force_update: an instance has a new address and needs new
-# certificates, a running task would overwrite the edited records, or the Control Plane is version 0.6, whose records
-# have no field for that flag.
+# Makes the next database update rewrite each patroni.yaml with the current etcd members. To do so, this flags the files
+# as outdated in the Control Plane's etcd records. The API's force_update would rewrite them too, but is riskier: it
+# changes Patroni's etcd passwords, so primaries step down if the update stalls.
+# Fails in three cases, in which the caller has to use force_update:
+# - An instance has a new address, and needs new certificates.
+# - A running task would overwrite the edited records.
+# - The Control Plane is version 0.6, whose records have no field for the flag.
 mark_patroni_configs_outdated() {
   local database="$1"
   local state has_moved marked
@@ -135,9 +140,9 @@ mark_patroni_configs_outdated() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}" || abort
 }
 
-# Checks the nodes that are being copied, each time that the script reports the progress of a database update. If a copy
-# is interrupted, adds the reason to LAST_STATE, which that progress line shows. If Spock cannot resume the copy,
-# cancels the task and exits, because the Control Plane would wait for that copy forever.
+# Checks on the nodes that are being copied. Runs before each progress line of a database update. If a copy is
+# interrupted, adds the reason to that line (LAST_STATE). If Spock cannot resume the copy, cancels the task and exits,
+# because the Control Plane would wait forever.
 check_node_copies() {
   local path="$1" database="$2"
   local causes
@@ -174,6 +179,7 @@ finish_copied_nodes() {
   remove_temporary_column_lists "${database}" "${nodes}"
 }
 
+# Verifies the database before its new nodes are opened to clients, and exits if a check fails.
 require_verified_nodes() {
   local database="$1"
   local report nodes findings finding option
@@ -205,7 +211,7 @@ record_new_nodes_as_complete() {
     # Rarely: --open-node is given
     record_unchecked_nodes "${database}" "${nodes}"
   elif [[ -n "${nodes}" ]] && ! retry_once save_node_metadata "${database}" >/dev/null; then
-    warn "could not record the new nodes of database ${database} as complete. Take a backup, which records them"
+    warn "could not record the new nodes of database ${database} as complete. Take a backup, which records those nodes as complete"
   fi
   save_addition_progress "${database}" record
 }
@@ -245,6 +251,7 @@ advise_restart_of_new_instances() {
   done
 }
 
+# Records in etcd that none of the database's nodes is closed to clients any more.
 clear_closed_node_records() {
   local database="$1"
   record_closed_nodes "${database}" ''

@@ -1,7 +1,7 @@
 # Edits a database's update request to put $hosts back into the nodes and services that they had before their
 # removal. $record, from etcd, lists what each removed host had.
-# A node that no longer exists is copied from the $chosen node, or else from the surviving node that had the most
-# commits at the time of the removal.
+# A node that no longer exists is copied from the node $chosen, if the operator has chosen one. The default is the
+# surviving node that had the most commits when the host was removed.
 def add_host($host; $saved; key):
   reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
     if any(.[]?; key == ($item | key)) then
@@ -14,15 +14,15 @@ def add_hosts($hosts; $record; $chosen; $here):
   | reduce $entries[] as {$host, $nodes, $services} (.;
     .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
   | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
-  # For each removed host, $record names the node to copy from. If hosts that were removed at different times name
-  # different nodes, no source is set here, and the operator has to choose with --source-node.
+  # For each removed host, $record names the node to copy from. Hosts that were removed at different times may name
+  # different nodes. No source is set then, and the operator has to choose with --source-node.
   | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
   | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
     elif $recorded[1] == null then $recorded[0] else null end) as $source
   | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config)
-    # The first host of a node becomes its primary, so the old order of the hosts is restored. But if the database
-    # has no instance on this host ($here) yet, this host comes first, because these scripts' queries are slow
-    # without a local instance.
+    # Restore the old order of the node's hosts, because the first host gets the primary. The exception is a
+    # database with no instance on this host ($here): this host then comes first, because the scripts' queries
+    # are slow without a local instance.
     | .name as $name | ($preferred + first($entries[].nodes[]? | select(.name == $name).host_ids)) as $order
     | .host_ids |= sort_by(. as $host | $order | index([$host])))
   # A new node would inherit restore_config, and would be restored from an old backup instead of being copied.

@@ -1,8 +1,8 @@
-# Defines the actions that add hosts back to a database. Each function turns the observed state of the database into
-# an object with everything that is needed to show the action in the plan and to apply it:
-#   action, text, details   its name, and what the plan shows
-#   kind, request           the update that it sends, if any
-#   record_before           the progress to save in etcd before that update is sent: the removed hosts, and the
+# Defines the actions that add hosts back to a database. Each function takes the database's current state, and
+# returns an object that describes one action:
+#   action, text, details   the action's name, and the lines that the operator is shown
+#   kind, request           the database update that the action sends, if any
+#   record_before           the progress to save in etcd before the update. It lists the removed hosts, and the
 #                           nodes that are being copied, are closed to clients, or lack a first backup
 #   record                  the progress to save once the action has finished
 include "addition-facts";
@@ -16,7 +16,7 @@ include "update-details";
 def names: join(", ");
 
 # Describes in words the nodes, replicas and services that a request puts on $hosts.
-def describe_parts($hosts):
+def describe_nodes_and_services($hosts):
   [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
     | if .service_id then "service \(.service_id)"
       elif has("source_node") then "node \(.name), copied from \(.source_node)"
@@ -29,8 +29,8 @@ def describe_parts($hosts):
 def list_reset_services($hosts):
   [.spec.services[]? | select(.service_type == "mcp") | "\(.service_id) on \(.host_ids[] | select(IN($hosts[])))"];
 
-# Adds the new nodes of $request to the database's progress, which is saved in etcd. That progress lists which
-# nodes are copied, which are closed to clients, and which still need a first backup.
+# Updates the progress that is saved in etcd with the new nodes of the API request $request. The progress has three
+# lists of nodes: copied, closed to clients, and waiting for a first backup.
 def record_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
@@ -44,12 +44,13 @@ def is_sent($kind; $request):
   .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
   and (.request | placement) == ($request | placement);
 
-def describe_sending($kind; $request; $preparations):
+# Describes a database update for the operator, or the wait for it if an earlier run has already sent it.
+def describe_update_step($kind; $request; $preparations):
   if is_sent($kind; $request) then ["Waits for the update that an earlier run has sent"]
   else $preparations + describe_update($request; "") end;
 
-# Returns the lines of the plan that describe the changes to Spock's catalogs and to etcd that precede the
-# update. prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
+# Describes for the operator what is changed in Spock's catalogs and in etcd before the database update.
+# prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: adds each node's instances to its own connection string, and leaves out the "
       + "generated columns of \(map(.source) | unique_names | names) during the copy"),
@@ -57,22 +58,24 @@ def describe_preparations($copies):
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
     else "Flags Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
 
+# Plans the update that removes instances from the database, so that they can be rebuilt.
 def removal: {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,
   details: [.removal.actions[] | .details[]? // .text], record: (.record | del(.update))};
 
+# Plans the update that deletes the instances of a failed attempt to add hosts back.
 def withdrawal:
   half_added_hosts as $hosts | (.request | remove_hosts($hosts; "")) as $request
   | {action: "withdraw", is_irreversible: true, text: "Delete what the failed attempt has added on \($hosts | names)",
-    kind: "withdrawal", $request, withdrawn: $hosts, details: describe_sending("withdrawal"; $request; []),
+    kind: "withdrawal", $request, withdrawn: $hosts, details: describe_update_step("withdrawal"; $request; []),
     record: (.record | del(.update))};
 
-# Plans the update that adds hosts back to the database. If their replicas or services have to wait until the new
-# nodes are opened to clients, the hosts are saved in etcd with is_postponed.
-# Hosts that are saved with is_being_added are removed again if the update fails. So that flag is set only for hosts
-# that are not in the spec yet, and never for a host that somebody else has put back.
+# Plans the update that adds hosts back to the database. A host can get one of two flags in etcd:
+#   is_postponed     its replicas or services must wait until the new nodes are opened to clients
+#   is_being_added   it is removed again if the update fails. A host that is already in the spec never gets
+#                    this flag, because somebody else may have put it back
 def addition:
-  . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_goal($hosts) as $goal
-  | build_first_update($goal) as $request | ($request | describe_parts($hosts)) as $parts
+  . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_final_request($hosts) as $goal
+  | build_first_update($goal) as $request | ($request | describe_nodes_and_services($hosts)) as $parts
   | [$request.spec.nodes[] | select(has("source_node")) | {name, source: .source_node}] as $copies
   | ($hosts - (.request | placed_hosts)) as $absent
   | ([$goal, $request | .spec | [(.nodes | map(.host_ids)), .services // []]]
@@ -82,7 +85,7 @@ def addition:
     is_sent: is_sent("addition"; $request),
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
       else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
-    $copies, details: describe_sending("addition"; $request; describe_preparations($copies)),
+    $copies, details: describe_update_step("addition"; $request; describe_preparations($copies)),
     kept_ports: [$request.spec | .port as $inherited | .nodes[]
       | select(has_closing_rule and (.port // $inherited // 0) > 0).name],
     has_moved_instances: has_moved_instances,
@@ -91,6 +94,7 @@ def addition:
     record: ($record_before | .hosts[$hosts[]] |= del(.is_being_added) + {is_postponed: true}
       | del(.update, .hosts[$complete[]]) | .voters = $voters | .moved = $moves)};
 
+# Plans to give the copied nodes what the Control Plane's copy lacks, such as replication sets.
 def completion: copied_nodes as $nodes | {action: "complete", $nodes, is_unchecked: is_unchecked($nodes),
   details: (describe_slot_correction($nodes) + ["Lets the source node replicate generated columns again"]),
   text: (if is_unchecked($nodes) then "Leave the data of \($nodes | names) as it was copied, as --open-node asks"
@@ -102,19 +106,23 @@ def verification: closed_nodes as $nodes | {action: "verify", $nodes, is_uncheck
   text: (if is_unchecked($nodes) then "Leave \($nodes | names) unverified, as --open-node asks"
     else "Verify that \($nodes | names) replicates in both directions" end)};
 
+# Plans to record in etcd that the copied nodes need no further work.
 def acceptance: copied_nodes as $nodes | {action: "accept", $nodes, record: (.record | del(.copied)),
   text: (if $nodes == [] then "Delete the record of the copied node \(.record.copied | names), which has been lost again"
     elif is_unchecked($nodes) then "Record that the rows of \($nodes | names) still have to be compared"
     else "Record \($nodes | names) as complete" end)};
 
+# Plans the update that opens the new nodes to clients, and adds the remaining replicas and services.
 def opening:
   closed_nodes as $nodes | postponed_hosts as $hosts | build_opening($hosts) as $request
   | {action: "open", kind: "opening", $request, $nodes, $hosts, record_before: (.record | .closed = $nodes),
     text: ([($nodes | select(. != []) | "Open \(names) to clients"),
       ($hosts | select(. != []) | "Give \(names) the remaining replicas and services")] | join(". ")),
-    details: describe_sending("opening"; $request; []), reset_services: ($request | list_reset_services($hosts)),
+    details: describe_update_step("opening"; $request; []),
+    reset_services: ($request | list_reset_services($hosts)),
     record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
 
+# Plans to remove nodes that no longer exist from the list of closed nodes in etcd.
 def forgetting: {action: "forget", text: "Delete the record of the closed node \(.record.closed | names), which has been lost again",
   record: (.record | del(.closed, (select(.update.kind == "opening") | .update)))};
 

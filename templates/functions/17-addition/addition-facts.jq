@@ -1,10 +1,13 @@
 # Helpers for planning how removed hosts are added back to a database. Their input is the output of
-# observe_addition, in which `record` is the etcd key that lists what the removed hosts had, and how far adding them
-# back has got.
+# observe_addition. Its field `record` comes from etcd, and has what the removed hosts had and the progress of
+# adding them back.
 include "closing-rule";
 include "slot-names";
 
+# The removed hosts whose entry in etcd meets the condition.
 def recorded_hosts(condition): .record.hosts | with_entries(select(.value | condition)) | keys;
+
+# The hosts that have a node or a service in the spec.
 def placed_hosts: [.spec | .nodes, .services | .[]?.host_ids[]];
 def copied_nodes: .record.copied as $copied | [.request.spec.nodes[].name | select(IN($copied[]?))];
 def closed_nodes: .record as $record | .request | list_closed_nodes($record);
@@ -16,19 +19,19 @@ def is_unchecked($nodes): $nodes != [] and $nodes - (.unchecked // []) == [];
 def returned_hosts:
   .candidates as $candidates | recorded_hosts(.is_postponed | not) | map(select(IN($candidates[])));
 
-# The hosts that are up, and are still waiting for replicas or services. They get those in the update that opens
-# the new nodes to clients.
+# The hosts that are up, and are still waiting for replicas or services. The update that opens the new nodes to
+# clients also adds those replicas and services.
 def postponed_hosts: .up as $up | recorded_hosts(.is_postponed) | map(select(IN($up[])));
 
-# The hosts on which a failed attempt to add them back has left instances. Those must be deleted before another
-# attempt, because the Control Plane cannot finish a half-added node, and might not copy its data again.
+# The hosts that still have instances from a failed attempt to add them back. Those instances must be deleted before
+# the next attempt. The Control Plane cannot finish a half-added node, and might not copy its data again.
 def half_added_hosts:
   if .update | .kind == "withdrawal" or (.kind == "addition" and .outcome == "failed")
   then recorded_hosts(.is_being_added) else [] end;
 
-# Returns the hosts that still have to rejoin before any lost node can be added back. The list is empty unless the
-# database's name is not valid in a replication slot name. With such a name, older Control Planes can add nodes
-# only while the database has a single node, so all lost nodes have to be added in one update.
+# Returns the hosts that must rejoin before any lost node can be added back. The list is normally empty. It matters
+# if the database's name has characters that a replication slot's name cannot have. Older Control Planes can
+# then add nodes only to a single-node database, so all lost nodes must be added in one update.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
@@ -37,6 +40,8 @@ def awaited_hosts:
     | select(IN($host; $half_added[]) or (.value | has_lost_node($host))).key] - returned_hosts - .retired end;
 
 def hosts_to_add: if awaited_hosts == [] then returned_hosts else [] end;
+
+# The changes of host addresses that the database has not been updated for yet.
 def new_moves: .moves - (.record.moved // []);
 def has_moved_instances:
   (new_moves | map(split(" ")[0])) as $moved | any(.request.spec.nodes[].host_ids[]; IN($moved[]));
@@ -44,17 +49,18 @@ def needs_forced_update: has_moved_instances or .state == "modifying";
 def has_outdated_etcd_members:
   .is_patroni_outdated or (.record.voters and .voters - .record.voters != []) or new_moves != [];
 def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
+
+# Whether a node is still closed to clients, or a host is still waiting for its replicas or services.
 def needs_opening: closed_nodes + postponed_hosts != [];
 
-# Whether the new nodes, which are closed to clients, still have to be verified. They are not verified again once
-# the update that opens them has been sent: they have already passed, and the database does not look healthy until
-# that update has succeeded.
+# Whether the new, closed nodes still have to be verified. This is false once the update that opens them to clients
+# has been sent. The nodes have passed by then, and the database would not look healthy during that update.
 def needs_verification: closed_nodes != [] and .record.update.kind != "opening";
 
-# Whether a $request would give a replica to a new node that has no backup yet. The backup has to be taken first.
-# Control Plane 0.10 backs up a node only if the instance whose id sorts first is the primary, and the new
-# replica's id might sort first.
-def lacks_backup_for($request):
+# Whether the API request $request would add a replica to a new node that has no backup yet. The backup must come
+# first, because the replica could prevent it. Control Plane 0.10 backs up a node only if the instance with the
+# lowest id is the primary.
+def must_back_up_before($request):
   .record.first_backups as $nodes | .request.spec.nodes as $current
   | any($request.spec.nodes[]; . as $node
     | any($current[]; .name == $node.name and IN(.name; $nodes[]?) and $node.host_ids - .host_ids != []));

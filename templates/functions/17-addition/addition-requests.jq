@@ -10,7 +10,7 @@ include "new-repositories";
 
 # Returns the API request for the final state: $hosts have all of their nodes, replicas and services back, and the
 # rest of the spec is unchanged.
-def build_goal($hosts):
+def build_final_request($hosts):
   . as {$record, $chosen_source, $host, $now}
   | .request | add_hosts($hosts; $record; $chosen_source; $host) | assign_new_repositories($now);
 
@@ -27,6 +27,7 @@ def build_first_update($goal):
       else . end)
   | if any(.spec.nodes[]; has_closing_rule) then .spec.services = $current.services else . end;
 
+# Returns the API request that opens all nodes to clients, and gives $hosts their replicas and services.
 def build_opening($hosts):
   . as {$record, $chosen_source, $host}
   | .request | add_hosts($hosts; $record; $chosen_source; $host) | .spec.nodes[] |= open_node;

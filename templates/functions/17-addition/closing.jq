@@ -1,7 +1,7 @@
 # Edits the nodes of an update request to close them to clients, or to open them again. A closed node gets a
-# pg_hba.conf rule that rejects clients, ahead of the user's own rules. It also moves to a random free port (port
-# 0), because libpq tries the next host in its list if a connection is refused, but gives up if pg_hba.conf rejects
-# it. The original port is saved in a comment in pg_hba.conf.
+# pg_hba.conf rule that rejects clients, ahead of the user's own rules. The node also moves to a random free port
+# (port 0), so that clients fail over to another node. libpq tries its next host after a refused connection, but not
+# after a rejection by pg_hba.conf. The original port is saved in a comment in pg_hba.conf.
 include "closing-rule";
 
 def port_comment: "# port until plan-recovery closed this node: ";
@@ -11,9 +11,9 @@ def open_node:
     if $port then .port = $port else del(.port) end)
   | (.pg_hba_conf | arrays) |= map(select(. != closing_rule and (startswith(port_comment) | not)));
 
-# Whether a node can be moved to a random port (port 0) while it is closed to clients. The API's check for
-# duplicate ports mistakes port 0 for the port that the spec sets for the whole database. So if the spec sets such
-# a port, the node can move only if no other node shares its host.
+# Whether a node can move to a random port (port 0) while it is closed to clients. If the spec sets a port for the
+# whole database, the API takes port 0 for that port, and may report a duplicate. In that case, the node can move
+# only if no other node shares its host.
 def can_use_random_port($spec): (.port // $spec.port // 0) > 0
   and ($spec.port == null
     or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));

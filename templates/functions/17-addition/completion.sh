@@ -1,8 +1,9 @@
-# A node that the Control Plane has copied or restored is not yet equivalent to the node that was lost. A copy
-# subscribes only to the default replication sets and puts every table into one of them, so rows can silently fail to
-# replicate. Its sequences restart, so it can generate duplicate keys. Its materialized views are empty. These functions
-# complete such a node before it is opened to clients. They restore what the last backup recorded about the lost node.
-# Without such a record, they take the configuration of the surviving nodes.
+# These functions complete a copied or restored node before it is opened to clients. The Control Plane's copy differs
+# from the lost node in three ways:
+# - It uses only the default replication sets, so rows can silently fail to replicate.
+# - Its sequences restart, so it can generate duplicate keys.
+# - Its materialized views are empty.
+# The functions restore the lost node's metadata from the last backup, or else follow the surviving nodes.
 # Each step starts from the current state of Postgres, so it is safe to repeat. Verification reports whatever is still
 # missing afterwards.
 
@@ -46,8 +47,8 @@ wait_for_initial_sync() {
     "${expected}" probe_initial_sync "${database}" "${node}"
 }
 
-# Prints ready if the primary of every node answers, and the rebuilt node has finished copying its tables. Also saves
-# each node's replication sets, subscriptions and sequences to metadata-NODE.json.
+# Prints "ready" if every node's primary answers, and the rebuilt node has finished copying its tables. Also saves each
+# node's replication sets, subscriptions and sequences to metadata-NODE.json.
 probe_initial_sync() {
   local database="$1" node="$2"
   local metadata_file="${SCRATCH}/metadata-${node}.json"
@@ -63,9 +64,9 @@ read_node_metadata() {
   jq -r "${filter}" "${SCRATCH}/metadata-${node}.json"
 }
 
-# Runs SQL on the primary of the `target` node. That primary is looked up in the metadata that was saved for `node`, the
-# node that is being rebuilt. The time limit is long, because refreshing a view or restoring a sequence can be slow.
-change_node() {
+# Runs SQL on the primary of the node in the argument `target`. The argument `node` is the node being rebuilt, whose
+# metadata file names all primaries. The time limit is long, because refreshing a view or restoring a sequence is slow.
+run_sql_on_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
@@ -73,9 +74,8 @@ change_node() {
   run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
-# Each backup saves the nodes' replication sets and sequences in etcd, as their expected state. If the rebuilt node has
-# no entry there, this adds a placeholder that identifies it as rebuilt. Otherwise the next backup would save the
-# incomplete node as the expected state.
+# Keeps the next backup from saving an incomplete, rebuilt node's replication metadata as the expected state. If etcd
+# has no saved metadata for the node, this adds a placeholder that identifies the node as rebuilt.
 mark_node_as_rebuilt() {
   local database="$1" node="$2" expected="${3:-ready}"
   local saved_metadata
@@ -85,9 +85,9 @@ mark_node_as_rebuilt() {
   wait_for_initial_sync "${database}" "${node}" "${expected}"
 }
 
-# Creates the objects that a rebuilt node lacks, unless that needs an operator's decision. `kinds` selects among
-# extension, set, table (a table's membership in a replication set), subscription and view. A statement that fails only
-# causes a warning, because verification will report whatever is still missing.
+# Creates the objects that a rebuilt node lacks, except those that need the operator's decision. The argument `kinds`
+# lists some of: extension, set, table (its membership in a replication set), subscription, view. A failed statement
+# causes only a warning, because verification will report whatever is still missing.
 create_missing_objects() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
@@ -98,7 +98,7 @@ create_missing_objects() {
     sql=$(jq -r . <<<"${sql}")
     # Change: psql SELECT spock.{repset_create,repset_alter,repset_add_table,repset_remove_table,sub_add_repset}(...) (as the rebuilt node had them)
     # Change: psql {CREATE EXTENSION,REFRESH MATERIALIZED VIEW} ... (on the rebuilt node)
-    change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
+    run_sql_on_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
   wait_for_initial_sync "${database}" "${node}" ready
 }
@@ -110,10 +110,10 @@ warn_failed_statement() {
   warn "a statement on ${database}:${node} failed: ${error}"
 }
 
-# Copies the tables that are only in user-defined replication sets, which the Control Plane's copy leaves empty.
-# The rebuilt node's subscriptions to the other nodes are disabled first, and the source catches up with those nodes
-# before the copy starts. Any change that is missing from the copy is therefore still waiting in a disabled
-# subscription, and arrives when that subscription is enabled again.
+# Copies the tables that are only in user-defined replication sets, because the Control Plane leaves them empty. No
+# change may be lost during the copy. So the rebuilt node first disables its subscriptions to all nodes but its source
+# node. The source node then catches up with those nodes, and the tables are copied from it. Any later change waits in a
+# disabled subscription, and arrives once the subscription is enabled again.
 copy_custom_set_tables() {
   local database="$1" node="$2"
   local order source providers provider sql
@@ -125,11 +125,11 @@ copy_custom_set_tables() {
     info "Copying the tables of the user's own replication sets from ${source} to ${node} in database ${database}"
     sql=$(sql_suspend_subscriptions order="${order}")
     # Change: psql SELECT spock.sub_disable(...) (on the rebuilt node, until its tables are copied)
-    change_node "${database}" "${node}" "${node}" "${sql}"
+    run_sql_on_node "${database}" "${node}" "${node}" "${sql}"
     for provider in ${providers}; do wait_for_subscriber "${database}" "${node}" "${source}" "${provider}"; done
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.{sub_add_repset,sub_resync_table}(...) (on the rebuilt node)
-    change_node "${database}" "${node}" "${node}" "${sql}"
+    run_sql_on_node "${database}" "${node}" "${node}" "${sql}"
     wait_for_table_copies "${database}" "${node}"
   fi
   if is_true '.metadata[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/metadata-${node}.json"; then
@@ -138,7 +138,7 @@ copy_custom_set_tables() {
   create_missing_objects "${database}" "${node}" subscription
   sql="${SQL_ENABLE_SUBSCRIPTIONS}"
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
-  change_node "${database}" "${node}" "${node}" "${sql}"
+  run_sql_on_node "${database}" "${node}" "${node}" "${sql}"
   providers=$(read_node_metadata "${node}" '.metadata[.rebuilt].subscriptions | keys[]')
   for provider in ${providers}; do wait_for_subscriber "${database}" "${node}" "${node}" "${provider}"; done
 }
@@ -158,8 +158,8 @@ again, the Postgres log of ${node} says why. To open it as it is, see Closed nod
   done
 }
 
-# Prints the state of the table copies, and restarts any that have failed. Also commits an empty transaction on the
-# source, because Spock starts, retries or finishes a table copy only when it next applies a commit from the source.
+# Prints the state of the table copies to a rebuilt node, and restarts any that have failed. Also commits an empty
+# transaction on the source node, because Spock advances a table copy only when a commit arrives from there.
 probe_table_copies() {
   local database="$1" node="$2"
   local state name source
@@ -187,6 +187,7 @@ restart_table_copies() {
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
+# Waits until the node `subscriber` has caught up with the node `provider`, or exits.
 wait_for_subscriber() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
   local name from to restart
@@ -209,7 +210,7 @@ restore_sequences() {
     # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
     sql="${SQL_RUN_AS_OWNER}$(sql_restore_sequence sequence="${sequence}")"
     # Change: psql ALTER SEQUENCE ... setval(...) (on the rebuilt node only: its old range, after its last key)
-    change_node "${database}" "${node}" "${node}" "${sql}" \
+    run_sql_on_node "${database}" "${node}" "${node}" "${sql}" \
       || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"
 }
@@ -235,11 +236,10 @@ report_uncopied_data() {
   done <<<"${findings}"
 }
 
-# Compares the rows of each copied node with the node that it was copied from, and repairs any differences. Under load,
-# the Control Plane's copy overlaps with the first changes from a third node. Conflict resolution can then discard an
-# update in favour of the row that has just been copied.
-# The repair script corrects a node that is closed to clients without asking. It asks for approval if the node is open,
-# as it is with --writes-paused.
+# Compares the rows of each copied node with its source node, and repairs any differences. Differences can arise under
+# load, when a third node's first updates arrive during the copy. Spock's conflict resolution may then keep the copied
+# row and discard the update.
+# The repair script corrects a closed node without asking. For an open node, as with --writes-paused, it needs approval.
 repair_rows_of_copied_nodes() {
   local database="$1" copied="$2"
   local node sources option status=0
@@ -251,6 +251,6 @@ repair_rows_of_copied_nodes() {
     info "Node ${copied//$'\n'/, } of database ${database} is not complete yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To open it without a repair, add ${option}"
     exit 75
   fi
-  die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \
+  die 75 "could not confirm that node ${copied//$'\n'/, } of database ${database} has the same rows as its source node" \
     "follow the advice above, then run this script again. To open it as it is, add ${option}"
 }

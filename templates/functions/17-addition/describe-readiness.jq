@@ -1,6 +1,5 @@
-# Prints ready if every node's primary has answered and the rebuilt node has finished copying its tables, or else what
-# the script is still waiting for. Reads the API's description of the database, and then the replication metadata of its
-# nodes.
+# Prints "ready" if every node's primary has answered and the rebuilt node has finished copying its tables. Otherwise
+# prints what is still missing. Reads the API's description of the database, and then its nodes' replication metadata.
 input as $database | input as {$metadata, $rebuilt}
 | ([$database.spec.nodes[].name] - ($metadata | keys)) as $silent
 | if $silent != [] then "no primary of \($silent | join(", ")) answers"

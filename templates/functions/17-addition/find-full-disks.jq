@@ -1,6 +1,6 @@
-# Reads the result of disk-usage.sql for each surviving primary, with its `id`. Prints a warning for each one that may
-# not have room for the WAL that its slot retains while a new node is copied. The estimate assumes that the copy runs at
-# 10 MB/s, and that the other steps take ten minutes.
+# Warns about each surviving primary whose disk may fill up with retained WAL while a new node is copied. Reads the
+# result of disk-usage.sql for each primary, with its `id`. The estimate assumes that the copy runs at 10 MB/s, and that
+# the other steps take ten minutes.
 def megabytes: "\(. / 1048576 | ceil) MB";
 
 (map(.size) | max / 10485760 + 600) as $seconds

@@ -25,8 +25,8 @@ take_first_backups() {
   edit_removal_state "${database}" 'del(.first_backups, .backup_tasks)'
 }
 
-# Starts a node's first backup, unless an earlier run has done so, and prints the task. While the backup of one node is
-# running, the API accepts the backup of another only with force.
+# Starts a node's first backup, unless an earlier run has done so, and prints the task's ID. If other nodes' backups are
+# already running, the request needs force=true, or the API would reject it.
 start_first_backup() {
   local database="$1" node="$2" running="$3"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -44,8 +44,8 @@ start_first_backup() {
   echo "${task}"
 }
 
-# Warns if Control Plane 0.10 may refuse the backup because the instance whose id sorts first is a replica: see
-# lacks_backup_for. That happens after a failover, or if an older release of these scripts added the replicas first.
+# Warns if the node's instance with the lowest id is a replica, because Control Plane 0.10 then refuses a backup. This
+# happens after a failover, or if an older release of these scripts added the replicas before the first backup.
 warn_if_replica_sorts_first() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

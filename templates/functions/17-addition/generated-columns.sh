@@ -17,9 +17,9 @@ omit_generated_columns() {
     || warn "could not leave out the generated columns of database ${database}, so its copy may fail: plan-recovery/log says why"
 }
 
-# Removes the temporary column lists that kept generated columns out of a node's copy, and exits if that fails. A list
-# that stayed behind would keep any column that is added later from replicating. Verification ignores these lists, so
-# nothing else would report the problem. If --open-node names the copied `nodes`, a failure is only a warning.
+# Removes the temporary column lists that kept generated columns out of a node's copy. Exits if that fails, because a
+# leftover list would keep new columns from replicating, and verification would not notice. A failure is only a warning
+# if --open-node names the copied nodes.
 remove_temporary_column_lists() {
   local database="$1" nodes="${2:-}"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"

@@ -1,5 +1,5 @@
-# Reads the plan for adding hosts to database $id, and prints a line for each effect that the operator is asked to
-# confirm, for announce_planned_effects.
+# Prints a line for each effect of adding hosts back to database $id, in the format of announce_planned_effects. The
+# operator is asked to confirm these effects. The input is the output of jq_plan_addition.
 def names: join(", ");
 def field: join(",");
 

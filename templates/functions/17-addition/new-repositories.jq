@@ -1,16 +1,14 @@
 # pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to use that
 # path for a different Postgres cluster. A rebuilt node therefore gets a new repository id, and the old backups stay
-# where they are. A path in custom_options overrides the path that contains the id, so the new id is appended to it
-# too.
+# where they are. If custom_options sets its own path, the new id is appended to that path too.
 def rename($id):
   .id = $id
   | (.custom_options | objects) |= with_entries(
     if .key | test("^(repo[0-9]+-)?path$") | not then .
     else .value |= (sub("(-rebuilt-[-0-9]+)?/*$"; "") | if . == "" then "/" else . end) + "-\($id)" end);
 
-# Gives each node that a request copies or restores its own backup settings, with new repository ids. The ids
-# contain the time $now, because a failed attempt leaves its pgBackRest stanza behind, so a retry needs another
-# id.
+# Gives new backup repository ids to each node that an API request copies or restores. The ids contain the time
+# ($now), so that a retry does not run into the pgBackRest stanza of a failed attempt.
 def assign_new_repositories($now):
   .spec.backup_config as $inherited | has("id") as $is_creation
   | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (

@@ -1,6 +1,6 @@
-# Spock copies only the schema of one database from the source node. A new node therefore lacks the objects that only
-# the lost node had, and whatever is outside that schema, such as the database's settings and grants, and other
-# databases. These functions find all such differences with one comparison, restore the safe ones, and report the rest.
+# When Spock copies a node, it takes only the schema of one database from the source node. So the new node lacks the
+# database's settings and grants, any other databases, and the objects that only the lost node had. These functions find
+# all such differences, correct those that are safe to correct, and report the rest.
 
 # Reads the replication metadata of a database's nodes, as a JSON object keyed by node. Adds each node's `objects`,
 # which describe its schema, settings and grants (see SQL_DESCRIBE_INSTANCE). Fails if a node does not answer.
@@ -42,13 +42,13 @@ restore_settings_and_grants() {
     sql=$(jq -r . <<<"${sql}")
     # Change: psql ALTER {DATABASE,ROLE} ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)
     # Change: psql {REVOKE,GRANT} ... ON DATABASE ... (on the rebuilt node: the grants that it had)
-    change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
+    run_sql_on_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
   done <<<"${statements}"
 }
 
-# Reports the database objects that are still missing or different on a copied node. Restoring them needs an operator's
-# decision or a secret. So they only cause warnings, which are also saved for verification to report, and the node is
-# opened to clients regardless.
+# Warns about the database objects that are still missing or different on a copied node. The script cannot restore them
+# without a secret or the operator's decision. The warnings are saved for verification to report, and do not keep the
+# node closed.
 report_missing_objects() {
   local database="$1" node="$2"
   local findings text
@@ -79,8 +79,8 @@ save_node_metadata() {
   saved_metadata=$(jq_merge_saved_metadata -nc <<<"${metadata} ${drift}") || return
   if [[ -z "${saved_metadata}" ]]; then return 0; fi
   store_node_metadata_in_etcd "${database}" <<<"${saved_metadata}" || return
-  # Tell the backup script that the saved metadata has changed, unless only sequences that feed a column have advanced.
-  # Such sequences advance all the time, and their position can be recovered from the values in the column.
+  # Tell the backup script if the saved metadata has changed. Ignore the position of any sequence that fills a column:
+  # it advances all the time, and can be recovered from the column's values.
   if is_true -n '[input.saved_metadata, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
     <<<"${metadata} ${saved_metadata}"; then
     : >"${SCRATCH}/changed-metadata"

@@ -1,7 +1,7 @@
 # A host that returns with its disk may still have the data of instances that were dropped while it was away. The
-# Control Plane would start a new instance on that stale data instead of copying the current data, and the copy would
-# never finish. A host therefore gets an instance back only after it has recorded that its old data is set aside. If a
-# new node turns out to have started on old data anyway, its update is cancelled.
+# Control Plane would start a new instance on that stale data, and the copy of the node would never finish. So a host
+# gets an instance back only after recording that its old data is set aside. If a new node starts on old data anyway,
+# the script cancels the database update.
 
 # Exits unless each of the hosts has set aside the data directories of the instances that were dropped from it.
 require_old_data_moved_aside() {
@@ -14,14 +14,15 @@ require_old_data_moved_aside() {
   fi
   for host in ${hosts}; do
     if is_listed "${host}" "${cleared}"; then continue; fi
-    die 78 "${host} may still have the data of a dropped instance of database ${database}, on which the new instance would start" \
+    die 78 "${host} may still have the data of a dropped instance of database ${database}. The new instance would start on that data" \
       "on ${host}, run bash recover.sh, which sets that data aside. Then continue here"
   done
 }
 
-# Exits if a host that gets an instance from the next action may still have the data of a dropped instance. Two cases
-# need no check. If --rebuild dropped the node from a running host, the Control Plane has deleted its data. If an
-# earlier run has already sent the update, this run can only wait for that update.
+# Exits if the next planned action would create an instance on a host that may still have a dropped instance's data. Two
+# cases need no check:
+# - --rebuild dropped the node from a running host, so the Control Plane has deleted the data.
+# - An earlier run has already sent the database update, so this run can only wait for it.
 require_no_stale_instance_data() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -36,9 +37,9 @@ require_no_stale_instance_data() {
   if [[ -z "${resumed}" ]]; then require_old_data_moved_aside "${database}" "${hosts}"; fi
 }
 
-# Cancels the update and exits if a new node has started on old data, because its copy would never finish. That can
-# happen if an older release of these scripts began the copy, or if the old disk was mounted after its host was checked.
-# Old data is recognized by an initdb time at least 60 s before the instance was created, which allows for clock skew.
+# Cancels the database update and exits if a new node has started on old data, because its copy would never finish. This
+# can happen if the old disk was mounted late, or if an older release of these scripts began the copy. Data counts as
+# old if initdb ran at least 60 s before the instance was created. The margin allows for clock skew.
 cancel_copy_on_old_data() {
   local path="$1" database="$2"
   local current copies node host initialized created

@@ -1,6 +1,6 @@
-# Adds each node's current instances to the connection string with which Spock connects to the node itself. Spock uses
-# that string when the node subscribes to a new node. The Control Plane sets the string only once, to the instances that
-# the node was created with, so adding a node would fail if an existing node's primary was added later or has moved.
+# Adds each node's current instances to the connection string with which Spock connects to the node itself. Spock needs
+# that string to subscribe to a new node. The Control Plane never updates it after creating the node. So adding a node
+# would fail if an existing node's primary is a newer instance, or has moved.
 
 update_spock_local_dsns() {
   local database="$1"

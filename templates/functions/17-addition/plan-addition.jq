@@ -1,21 +1,23 @@
-# Plans how a database gets its replaced hosts back. Reads the observed state of the database, and prints the `actions`
-# that are left. The table at the end lists the possible actions in order, each with its condition. A condition is
-# evaluated against the state that the earlier actions will leave. A run goes through the table from top to bottom, and
-# never returns to an earlier row.
+# Plans how a database gets its replaced hosts back. Reads the database's current state, and prints the `actions` that
+# are left. The table at the end of this file lists the possible actions in order, each with its condition. Each
+# condition is tested as if the actions above it had been applied. A run never returns to an earlier row of the table.
 include "addition-facts";
 include "addition-actions";
 
+# Returns the state that the database will have once $action has been applied.
 def after($action):
   .record = ($action.record // .record) | .request = ($action.request // .request | del(.spec.nodes[].source_node));
 
+# Evaluates one row of the table below: adds the action to the plan if its condition holds.
 def transition($stage; condition; action):
   .transition += 1
   | if .transition > .last_transition and condition then
       (action + {$stage, transition}) as $action | .actions += [$action] | after($action)
     else . end;
 
-# Plan no action at all if a node would be dropped but could not be added again in the same run. Likewise, do not
-# delete the instances of a failed attempt while other hosts still have to join before the next attempt.
+# Plan no action at all in two cases:
+# - A node would be dropped, but could not be added again in the same run.
+# - A failed attempt has left instances to delete, but the next attempt must still wait for hosts to join.
 (if .removal then after(removal) else . end) as $remaining
 | ($remaining | awaited_hosts) as $awaited_hosts
 | (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again
@@ -24,17 +26,17 @@ def transition($stage; condition; action):
   elif .is_restoring then
     transition("restored"; needs_opening; opening)
   else .
-    #            stage       condition                                               action
-    | transition("lost";     .removal;                                               removal)
-    | transition("failed";   needs_addition and half_added_hosts != [];              withdrawal)
-    | transition("absent";   needs_addition and lacks_backup_for(addition.request);  backup)
-    | transition("absent";   needs_addition;                                         addition)
-    | transition("copied";   copied_nodes != [];                                     completion)
-    | transition("complete"; needs_verification;                                     verification)
-    | transition("verified"; .record.copied[0];                                      acceptance)
-    | transition("verified"; needs_opening and lacks_backup_for(opening.request);    backup)
-    | transition("verified"; needs_opening;                                          opening)
-    | transition("open";     .record.closed[0];                                      forgetting)
-    | transition("open";     .record.first_backups[0];                               backup)
+    #            stage       condition                                                  action
+    | transition("lost";     .removal;                                                  removal)
+    | transition("failed";   needs_addition and half_added_hosts != [];                 withdrawal)
+    | transition("absent";   needs_addition and must_back_up_before(addition.request);  backup)
+    | transition("absent";   needs_addition;                                            addition)
+    | transition("copied";   copied_nodes != [];                                        completion)
+    | transition("complete"; needs_verification;                                        verification)
+    | transition("verified"; .record.copied[0];                                         acceptance)
+    | transition("verified"; needs_opening and must_back_up_before(opening.request);    backup)
+    | transition("verified"; needs_opening;                                             opening)
+    | transition("open";     .record.closed[0];                                         forgetting)
+    | transition("open";     .record.first_backups[0];                                  backup)
   end
 | {title: "Update database \(.id)", actions, $awaited_hosts, $cannot_add_again}

@@ -1,8 +1,7 @@
-# Plans the copy of the tables that a rebuilt node lacks because it does not subscribe to all the replication sets that
-# it should. Reads the nodes' replication metadata, and then the list of what each node lacks. Prints nothing if no set
-# is missing, or else:
-#   source, others       the node that it was copied from, and its other providers
-#   subscription, sets   its subscription to the source, and the sets that this subscription lacks
+# Plans the copy of the tables that a rebuilt node lacks because of missing replication sets. Reads the nodes'
+# replication metadata, and then the list of what each node lacks. Prints nothing if no set is missing, or else:
+#   source, others       the rebuilt node's source node, and its other providers
+#   subscription, sets   its subscription to the source node, and the sets that this subscription lacks
 #   tables               the tables that only those sets replicate. Partitions are copied with their parent
 input as {$metadata, $rebuilt} | $metadata[$rebuilt] as {$source, $subscriptions, $tables}
 | [input[] | select(.kind == "subscription" and .node == $rebuilt and .provider == $source).set] as $sets

@@ -2,9 +2,9 @@
 
 # Exits unless the instances whose data is missing here can be removed, and an option names any database that would be
 # deleted.
-# If this host has a new disk, the Control Plane still lists the instances that were on the old one, and rebuilds them
-# only after they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the
-# databases that have no node on any other host.
+# If this host has a new disk, the Control Plane still lists the instances of the old disk. It rebuilds them only after
+# they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the databases that
+# have no node on any other host.
 plan_lost_instance_removals() {
   local database directory lost rebuilt
   local -a without_data=()
@@ -40,9 +40,10 @@ plan_lost_instance_removals() {
   for database in "${REMOVALS[@]}"; do save_placement_of_removed_hosts "${database}"; done
 }
 
-# Plans the update of each database, and sets ADDITIONS to the databases that need one. A database needs an update if
-# one of the candidate hosts was removed from it, if its Patroni configuration lacks an etcd member, or if an earlier
-# run has not finished adding hosts to it.
+# Plans the update of each database, and sets ADDITIONS to the databases that need an update. The reasons are:
+# - A host in the argument `candidates` was removed from the database, and can be added back.
+# - The database's Patroni configuration lacks an etcd member.
+# - An earlier run has not finished adding hosts to the database.
 plan_host_additions() {
   local candidates="$1"
   local observation database actions
@@ -72,13 +73,14 @@ observe_hosts() {
     --arg chosen_source "${OPTIONS['--source-node']:-}" --arg writes_paused "${OPTIONS['--writes-paused']:-}"
 }
 
+# Plans and checks how one database gets its hosts back. The argument `observation` is the output of observe_hosts.
 plan_addition() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local update removal='null' known awaited is_outdated=false
   update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
   if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal_plan "${database}" .); fi
-  if is_listed "${database}" "${OPTIONS[--database]:-}"; then is_outdated=$(probe_outdated_patroni "${database}"); fi
+  if is_listed "${database}" "${OPTIONS[--database]:-}"; then is_outdated=$(probe_patroni_lacks_voter "${database}"); fi
   known=$(jq -sc --argjson is_patroni_outdated "${is_outdated}" \
     '.[0] + {removal: .[1], update: (.[2] // .[3].update), $is_patroni_outdated, last_transition: 0}' - \
     "${directory}/record.json" <<<"${observation} ${removal} ${update:-null}")
@@ -86,18 +88,18 @@ plan_addition() {
   plan_addition_actions "${database}"
   awaited=$(read_addition_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
-    info "Database ${database} gets its nodes back once ${awaited} has joined too: because of the database's name, the Control Plane can only add them together"
+    info "Database ${database} gets its nodes back once ${awaited} has joined too. With this database name, the Control Plane can only add all nodes at once"
   elif is_true .cannot_add_again "${directory}/addition-plan.json"; then
-    die 78 "the node of database ${database} that --rebuild names would not be added again" \
+    die 78 "--rebuild would drop a node of database ${database}, but this run could not add that node again" \
       'make sure that its hosts are up, and add --all'
   fi
   require_valid_host_addition "${database}"
   require_no_stale_instance_data "${database}"
 }
 
-# Prints true if any instance's patroni.yaml lacks a voting member of etcd. Reads the files themselves, because these
-# scripts' records in etcd do not show what an update by somebody else has written to the files.
-probe_outdated_patroni() {
+# Prints true if any instance's patroni.yaml lacks a voting member of etcd. Reads the files themselves, because somebody
+# else's update may have rewritten them without these scripts' knowledge.
+probe_patroni_lacks_voter() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local instances voters
@@ -107,8 +109,8 @@ probe_outdated_patroni() {
     | jq_lacks_etcd_server --arg voters "${voters}"
 }
 
-# Writes observation.json, the input for planning how hosts are added back to a database. It combines the files that
-# load_database has written with the JSON in `known`, and has these fields:
+# Writes observation.json, the input for planning how hosts are added back to a database. It combines load_database's
+# files with the JSON in the argument `known`, and has these fields:
 #   request, state, record   the database's current spec, its state in the API, and what its removed hosts had
 #   update                   the last update that an earlier run has sent: see get_last_database_update
 #   removal                  the plan for instances that must be removed first: see jq_plan_removal
@@ -140,6 +142,7 @@ describe_host_addition_plan() {
   read_addition_plan "${database}" . | jq_format_actions -r
 }
 
+# Lists the effects of adding the hosts back, for the operator to confirm.
 announce_host_additions() {
   local database effects unchecked withdrawn=''
   for database in "${ADDITIONS[@]}"; do
@@ -153,9 +156,10 @@ announce_host_additions() {
   if [[ -n "${withdrawn}" ]]; then add_irreversible_effect 'deleting what a failed attempt has added'; fi
 }
 
-# Writes the body of a planned database update to KIND.json. KIND is `addition` (adds hosts back), `withdrawal` (undoes
-# a failed attempt at that) or `opening` (opens the new nodes to clients). The file is empty if no such update is
-# planned.
+# Writes the body of a planned database update to KIND.json, or an empty file if no such update is planned. KIND is:
+#   addition     adds hosts back
+#   withdrawal   undoes a failed attempt to add them
+#   opening      opens the new nodes to clients
 write_update_request() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -192,15 +196,15 @@ require_source_node() {
 }
 
 # Exits unless new nodes can be closed to clients, or writes are paused.
-# A new node accepts writes before its peers subscribe to it, and those rows never replicate. The argument lists the
-# databases that are restored from a backup and then get further nodes.
+# A new node accepts writes before the other nodes subscribe to it, and those rows never replicate. The argument
+# `restored` lists the databases that get new nodes after being restored from a backup.
 require_no_writes_to_new_nodes() {
   local restored="$1"
   local database copied=''
   for database in "${ADDITIONS[@]}"; do
     if ! has_nodes_to_copy "${database}"; then continue; fi
     copied+="${copied:+, }${database}"
-    check_room_for_wal "${database}"
+    warn_if_wal_may_fill_disk "${database}"
     warn_of_reachable_closed_nodes "${database}"
   done
   for database in ${restored}; do copied+="${copied:+, }${database}"; done
@@ -224,8 +228,8 @@ can_close_nodes_to_clients() {
   [[ "${answer}" == 'true' ]]
 }
 
-# Warns about new nodes that keep their usual port while they are closed to clients (closing.jq says when). Only a
-# pg_hba.conf rule then keeps clients out. That rule does not stop clients on the node's own host, and it makes libpq
+# Warns about new nodes that have to keep their usual port while they are closed to clients (see closing.jq). Only a
+# pg_hba.conf rule then keeps clients out. That rule does not stop clients on the node's own host. It also makes libpq
 # fail instead of trying its next host.
 warn_of_reachable_closed_nodes() {
   local database="$1"
@@ -233,12 +237,12 @@ warn_of_reachable_closed_nodes() {
   nodes=$(read_addition_plan "${database}" '[.actions[].kept_ports[]?] | join(", ")')
   if [[ -z "${nodes}" ]]; then return 0; fi
   warn "${database}:${nodes//, /, ${database}:} keeps its port while it is closed. Stop any application or connection \
-pooler on its own host, and take it out of the host lists of libpq clients"
+pooler on its own host, and take the node out of the host lists of libpq clients"
 }
 
 # Warns if a surviving node may run out of disk space, which would stop its Postgres. A replication slot retains all WAL
 # from the start of a copy until the new node has caught up. The amount is only an estimate, so this is not an error.
-check_room_for_wal() {
+warn_if_wal_may_fill_disk() {
   local database="$1"
   local usage findings finding
   usage=$(get_disk_usage "${database}")

@@ -1,6 +1,8 @@
-# Edits the saved result of a database's last row comparison, because $nodes are opened to clients without their rows
-# having been compared. The new finding keeps the database from being `ok`, and `is_total` makes the next verification
-# compare all tables. `gaps` says that these nodes may lack commits, so that no repair proposes to copy their rows.
+# Records that $nodes are opened to clients without a comparison of their rows. Reads and edits the saved result of the
+# database's last row comparison:
+#   findings   gets an entry that keeps the database from being `ok`
+#   is_total   makes the next verification compare all tables
+#   gaps       says that these nodes may lack commits, so that no repair proposes to copy rows from them
 [$nodes | scan("\\S+")] as $unchecked
 | .is_total = true
 | .gaps += [$unchecked[] | {node: ., name: null, cause: "was opened unchecked"}]

@@ -1,10 +1,11 @@
--- Gives a sequence on a rebuilt node the definition that was recorded at the last backup, and moves the sequence past
--- the last key that the lost node generated.
--- The lost node kept generating keys after the backup, so its last key has to be found in the table's column. The
--- sequence can have generated the keys that lie a whole number of increments after its recorded position, and normally
--- the last of those is taken. If another node's sequence is further ahead in the same series, some of those keys are
--- that node's. The lost node's keys are then assumed to end at the widest unused stretch before that node's position. A
--- sequence that was unused at the backup is advanced only if such a key is followed by at least 1000 unused ones.
+-- Restores a sequence on a rebuilt node, so that it does not repeat a key of the lost node. The sequence gets its
+-- definition and position from the last backup. The lost node kept generating keys after that backup, so the sequence
+-- is then advanced to the last such key in the table's column.
+-- The lost node's keys lie a whole number of increments after the saved position. Normally the last key in that series
+-- is taken. There are two exceptions:
+-- - Another node's sequence is further ahead in the same series, so some of the keys are that node's. The lost node's
+--   keys are then assumed to end at the widest unused stretch before the other node's position.
+-- - The sequence was unused at the backup. It is then advanced only to a key with at least 1000 unused keys after it.
 -- Writes: ALTER SEQUENCE and setval, on this node only
 SET plan.sequence = :'sequence';
 DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;

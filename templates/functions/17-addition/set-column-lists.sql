@@ -1,7 +1,7 @@
--- Spock 5 cannot copy a generated column. On the nodes that are about to be copied (`sources`), this gives each table
--- that has such a column a column list with only its other columns, and the subscribers compute the value themselves.
--- On all other nodes, it removes those temporary lists. A temporary list names its first column twice, which
--- distinguishes it from a list that the user has defined. Returns false on a replica.
+-- Keeps generated columns out of a node's copy, because Spock 5 cannot copy them. The subscribers compute the values
+-- themselves. On the nodes in the parameter `sources`, each affected table gets a temporary column list without those
+-- columns. On all other nodes, the temporary lists are removed. A temporary list names its first column twice, to
+-- distinguish it from a user's list. Returns false on a replica.
 -- Writes: UPDATE spock.replication_set_table
 SELECT set_config('plan.sources', :'sources', false);
 DO $$ BEGIN

@@ -1,6 +1,6 @@
 # A new node stays closed to clients until it has been completed and verified. If that keeps failing, the operator can
-# name the node with --open-node, and it opens as it is. No other option opens a node. The skipped checks still have to
-# be done later, so the node is not recorded as complete, and the next verification compares all of its rows.
+# open the node as it is, but only with --open-node. The skipped checks still have to be done later. So the node is not
+# recorded as complete, and the next verification compares all of its rows.
 
 # Succeeds if --open-node names each of these nodes. A database's new nodes are opened in one update, so if the option
 # omits any of them, all of them are checked. is_unchecked in addition-facts.jq applies the same test.

@@ -1,8 +1,8 @@
-# Turns a database's old spec into a request that restores only $node, from its first repository, on one of the $healthy
-# hosts. The database's services are added later, together with its other nodes. The user's scripts are left out,
-# because they have already run on this data.
-# If $is_closing, the node is created closed to clients. A restore that fails at a late step starts over, which would
-# discard any rows that clients had written in the meantime.
+# Turns a database's old spec into an API request that restores only the node $node. The request uses the node's first
+# backup repository, and one host from the list $healthy. The other nodes and the services are added later. The user's
+# scripts are left out, because they have already run on this data.
+# If $is_closing is true, the node is created closed to clients. Otherwise clients could lose writes, because a restore
+# that fails at a late step starts over.
 include "closing";
 include "new-repositories";
 

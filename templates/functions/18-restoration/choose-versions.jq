@@ -1,14 +1,17 @@
 # Chooses the Postgres version with which to restore a database. A host accepts only the exact versions that it lists,
 # and a new machine may have a later minor version than the database had. Reads the stored restore request and the API's
-# list of hosts. Prints the request with the lowest version that all of the database's hosts have, of the same major
-# version and no older than the original. Prints {problem} if there is no such version.
+# list of hosts. Prints the request with the chosen version, or {problem} if no version fits. A version fits if all of
+# the database's hosts have it, and it is the original version or a later minor version. The lowest is chosen.
 def parts: split(".") | map(tonumber? // 0);
 
 # From these minor versions on, logical decoding accepts only the output plugins that are listed in a setting,
 # so the Spock plugin has to be added to that setting.
-def names_plugins: parts as [$major, $minor] | $minor >= ({"16": 15, "17": 11, "18": 6}["\($major)"] // infinite);
+def restricts_plugins:
+  parts as [$major, $minor] | $minor >= ({"16": 15, "17": 11, "18": 6}["\($major)"] // infinite);
+
+# Adds Spock to the allowed output plugins, if the newly chosen Postgres version requires that.
 def allow_spock($old):
-  if (.postgres_version // "0.0" | names_plugins) and .postgres_version != $old.postgres_version then
+  if (.postgres_version // "0.0" | restricts_plugins) and .postgres_version != $old.postgres_version then
     .postgresql_conf.output_plugin_libraries //= "pgoutput, test_decoding, spock_output"
   else . end;
 

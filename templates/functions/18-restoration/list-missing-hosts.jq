@@ -1,7 +1,8 @@
 # Lists what a database still lacks after one of its nodes has been restored from a backup. Reads the stored restore
-# request, which has the old spec, and then the current spec. Prints `hosts`, with each host that still lacks a node or
-# a service, and `first_backups`, which names the restored node because it needs a new backup. The caller saves both in
-# etcd, so that those hosts are added like hosts that were removed.
+# request, which has the old spec, and then the current spec. Prints:
+#   hosts           each host that still lacks a node or a service
+#   first_backups   the restored node, because it needs a new backup
+# The caller saves both in etcd, so that those hosts are added back like removed hosts.
 def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
 
 (input | .revised // .request) as $old | input as $restored | $restored.spec.nodes[0].name as $source_node

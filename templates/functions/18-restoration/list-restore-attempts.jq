@@ -1,7 +1,7 @@
-# Reads a database's old spec, and prints variants of it with different backup repositories, to try in turn for
-# restoring $node. The Control Plane cannot create a node while any of its repositories is unavailable. So the first
-# variant leaves out those that are known to be unreachable, and each further variant keeps only one repository. Each
-# line of $unreachable starts with the number of a repository.
+# Prints variants of a database's old spec with different backup repositories, to try in turn for restoring $node. The
+# Control Plane cannot create a node while any of its repositories is unavailable. So the first variant leaves out the
+# repositories that are known to be unreachable. Each further variant keeps only one repository. Each line of
+# $unreachable starts with the number of a repository.
 def without($lost):
   (.spec | ., .nodes[] | .backup_config.repositories | arrays) |= (
     map(select(IN(del(.id); $lost[] | del(.id)) | not)) as $kept | if $kept == [] then . else $kept end);

@@ -1,8 +1,8 @@
--- After a restore, the Control Plane reads the replication sets, drops and recreates Spock, and adds each table to its
--- sets again. That fails halfway in two cases: a partition has already been added together with its parent, and a row
--- filter is read as a parse tree instead of as SQL.
--- This script edits Spock's catalog just before the Control Plane reads and drops it: it removes the partitions, and
--- converts the row filters to text. The parent tables stay, because Spock copies partitions through their parent.
+-- Works around two failures of the Control Plane. After a restore, it reads the replication sets, recreates Spock, and
+-- adds each table to its sets again. It fails on a partition, which has already been added with its parent table. It
+-- also fails on a row filter, which it reads as a parse tree instead of as SQL.
+-- So this script edits Spock's catalog just beforehand: it removes the partitions, and converts the row filters to
+-- text. The parent tables stay, because Spock copies partitions through their parent.
 -- Writes: Spock's catalog of replication sets
 DO $$ BEGIN
   SET LOCAL search_path = spock;

@@ -40,6 +40,7 @@ plan_database_restore() {
   fi
 }
 
+# Chooses the Postgres version for a database restore, and the order in which to try the backup repositories.
 plan_restore_attempts() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -69,7 +70,7 @@ build_creation_request() {
 
 # Adds a post_init script to the API request that restores a database, and prints the request. Without that script, the
 # Control Plane would fail to recreate replication sets that contain partitions or row filters.
-add_restore_script() {
+add_post_init_script() {
   local request_file="$1"
   local name statements settings
   name=$(jq -r .spec.database_name "${request_file}")
@@ -87,6 +88,7 @@ describe_database_restore() {
   jq_describe_database_restore -r "${directory}/creation.json"
 }
 
+# Restores one node of a database from pgBackRest, opens it to clients, and then copies it to create the other nodes.
 restore_from_repository() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -140,8 +142,8 @@ open_restored_node() {
   record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
 }
 
-# Tries to restore from each repository in turn, until one works. If `resumed_task` is given, it is an earlier run's
-# attempt that has failed, so this starts with the repository after the one that it used.
+# Tries to restore a database from each backup repository in turn, until one works. The argument `resumed_task` is set
+# if an earlier run's attempt has failed. The first try then uses the repository after the failed one.
 try_restore_from_each_repository() {
   local database="$1" resumed_task="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -167,8 +169,8 @@ try_restore_from_each_repository() {
 this script again. To restore the backups of another node, add --database ${database} --source-node NODE"
 }
 
-# Waits for a restore, and sets RESTORE_FAILURE to the task's error, if any. Exits if the task was cancelled, or if it
-# failed after the data had been restored, because trying another repository would not help then.
+# Waits for a database restore, and sets RESTORE_FAILURE to the task's error, if any. Exits if trying another backup
+# repository would not help: the task was cancelled, or it failed after the data had been restored.
 wait_for_restore() {
   local database="$1" task="$2"
   local resources
@@ -188,6 +190,7 @@ script again, which restores the data again"
   fi
 }
 
+# Warns about the backup repositories that had to be left out of the restored database's spec.
 report_dropped_repositories() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -215,8 +218,8 @@ delete_restore_request() {
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Prints the databases for which this run will restore one node from a backup, and then copy that node to create others.
-# That applies if a host of one of the other nodes has already joined the cluster.
+# Prints the databases that get further nodes in this run, after their first node is restored from a backup. A database
+# qualifies if a host of one of its other nodes has already joined the cluster.
 list_multi_node_restores() {
   local database directory
   for database in "${DATABASES_TO_RESTORE[@]}"; do
@@ -238,8 +241,9 @@ find_restore_task_to_resume() {
     || die_database_unreadable "${database}"
 }
 
-# Starts a restore, and prints its task. A database that an earlier attempt has left in the failed state is deleted
-# first. A database in any other state may have been repaired by somebody, so the script exits instead.
+# Starts restoring a database from a backup repository, and prints the task's ID. If an earlier attempt has left the
+# database in the state `failed`, deletes it first. Exits if it exists in any other state, as somebody may have repaired
+# it.
 create_from_repository() {
   local database="$1" revised="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -263,7 +267,7 @@ create_from_repository() {
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
   closed=$(jq_list_closed_nodes -nr - "${directory}/creation.json" <<<'{}')
   record_closed_nodes "${database}" "${closed}"
-  add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
+  add_post_init_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
   run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
 }
@@ -283,9 +287,9 @@ report_restore_point() {
   fi
 }
 
-# After one node of a database has been restored, records the database's other hosts in etcd as removed, so that they
-# are added like any replaced host. The restored node's own host is recorded too, if it also had other nodes or
-# services.
+# Records in etcd which hosts a database still lacks after its first node has been restored. They are recorded as
+# removed, so that they are added back like any replaced host. The restored node's own host is included if it also had
+# other nodes or services.
 record_missing_hosts() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

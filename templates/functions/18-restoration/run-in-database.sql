@@ -1,6 +1,6 @@
--- Runs the SQL in the setting plan_recovery.statements in the database that plan_recovery.database names. A post_init
--- script is connected to the postgres database, so it has to start psql to reach another one. psql first connects over
--- TCP, with trust or certificate authentication, and falls back to peer authentication on the Unix socket.
+-- Runs SQL in another database, for a post_init script. Such a script is connected to the database `postgres`, so it
+-- has to start psql. The settings plan_recovery.statements and plan_recovery.database have the SQL and the target. psql
+-- first tries TCP, with trust or certificate authentication, and then peer authentication on the Unix socket.
 -- Writes: whatever those statements do
 DO $$ DECLARE db text := current_setting('plan_recovery.database');
   certs text := regexp_replace(current_setting('ssl_ca_file'), '[^/]*$', '');

@@ -1,14 +1,15 @@
 -- The operator can accept that some rows differ between nodes. That decision must cover only the rows that were shown.
--- So it is saved with a fingerprint of each of those rows, and a later comparison asks again if it finds any other. A
+-- So a fingerprint of each shown row is saved, and a later comparison asks again if any other row differs. A
 -- fingerprint is a hash, so no key or value of a row is saved in etcd.
 --
 -- Defines `keep_accepted_differences` and `describe_accepted`.
 -- Writes: temporary tables and functions, from the keys in plan_comparison
 
--- Returns a fingerprint (a hash) of each node's version of each differing row in these tables. Normal replication
--- must not change the fingerprint. So for delta-apply columns, such as balances, it covers only the amount by which
--- the nodes differ, and in a table without a key, only the number of extra copies. For a row that kept changing
--- while it was read, it covers only the key.
+-- Returns a fingerprint (a hash) of each node's version of each differing row in the named tables. Normal
+-- replication must not change a fingerprint, so in three cases less than the whole row is hashed:
+--   a delta-apply column, such as a balance     only the amount by which the nodes differ
+--   a table without a key                       only the number of surplus identical rows
+--   a row that kept changing while being read   only its key
 CREATE FUNCTION pg_temp.fingerprint_rows(names text[])
 RETURNS TABLE (name text, node text, copy_of text, fingerprint bigint) LANGUAGE sql AS $$
   WITH versions AS (
@@ -31,9 +32,9 @@ RETURNS TABLE (name text, node text, copy_of text, fingerprint bigint) LANGUAGE 
     || CASE WHEN is_busy THEN '' ELSE ROW(surplus, coalesce(balances.hash, versions.hash))::text END, 0)
   FROM versions LEFT JOIN balances USING (name, key, node) $$;
 
--- Returns the fingerprints (hashes) of the differing rows for each table and node. `whole` is one fingerprint of
--- all those rows together. `parts` has one for each row, or is null above 500 rows. With `parts`, a difference that
--- the operator has accepted stays accepted after some of its rows have been corrected.
+-- Returns the fingerprints (hashes) of the differing rows, for each table and node. `whole` is a single fingerprint
+-- of all those rows. `parts` has a fingerprint for each row, or is null above 500 rows. `parts` lets an accepted
+-- difference stay accepted after some of its rows have been corrected.
 CREATE FUNCTION pg_temp.fingerprint_tables(names text[])
 RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LANGUAGE sql AS $$
   SELECT name, node, copy_of, jsonb_build_array(left(to_hex(hashtextextended(sum(fingerprint)::text, 0)), 10)),
@@ -42,10 +43,10 @@ RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LAN
     FROM pg_temp.fingerprint_rows(names)) AS numbered
   GROUP BY 1, 2, 3 $$;
 
--- Decides "leave it" for each table whose differing rows the operator has all accepted earlier, so that the script
--- does not ask again. A table that newly missed commits may have touched is asked about anyway. A new copy of a
--- node is checked against its source node's fingerprints. Earlier releases saved only a row count, which never
--- matches.
+-- Avoids asking the operator twice about the same difference. If all differing rows of a table were accepted
+-- earlier, this answers "leave it" for the table, unless newly missed commits may have written to it. A newly
+-- copied node uses the fingerprints (row hashes) that were accepted for its source node. Earlier releases saved no
+-- fingerprints, so the operator is asked again about what was accepted with those releases.
 CREATE FUNCTION pg_temp.keep_accepted_differences() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET answer = 'leave it'
   WHERE NOT is_blocking AND NOT EXISTS (SELECT FROM missed_commits WHERE is_new AND missed_commits.name = q.name)
@@ -54,8 +55,8 @@ CREATE FUNCTION pg_temp.keep_accepted_differences() RETURNS void LANGUAGE sql AS
       jsonb_extract_path(accepted, name, coalesce(copy_of, node)) AS saved
     GROUP BY name HAVING every((saved @> whole OR saved @> parts) IS TRUE)) $$;
 
--- Returns the fingerprints to save for the tables whose differences the operator accepts, as {TABLE: {NODE:
--- [fingerprint of all differing rows, fingerprint of each row, ...]}}.
+-- Returns hashes ("fingerprints") of the rows whose differences the operator accepts, to be saved for the next
+-- comparison. The format is {TABLE: {NODE: [hash of all differing rows, hash of each row, ...]}}.
 CREATE FUNCTION pg_temp.describe_accepted(names text[]) RETURNS jsonb LANGUAGE sql AS $$
   SELECT coalesce(jsonb_object_agg(name, by_node), '{}') FROM (
     SELECT name, jsonb_object_agg(node, whole || coalesce(parts, '[]')) AS by_node

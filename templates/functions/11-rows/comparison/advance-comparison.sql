@@ -1,11 +1,12 @@
--- Runs the next step of a row comparison: scans tables for a few seconds or, once all are scanned, plans the repair. If
--- a table fails, the next call retries it, and notices if it has been dropped or altered. After three failures the
--- table is left out. If the third failure is a lock timeout, the comparison ends instead, because a lock says nothing
--- about the table and may be gone in a minute. Returns the plan so far:
+-- Runs the next step of a row comparison. A step scans tables for a few seconds, and the last step plans the repair. If
+-- reading a table fails, the next step tries again, with the table's current definition. After three failures the table
+-- is left out. A lock may be gone in a minute, so a lock timeout on the third try ends the comparison instead.
+-- Returns the repair plan so far:
 --   is_planned          false while there is more to do
---   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
+--   compared, waiting   the number of tables that have been compared, and the names of the other tables to compare
+--   percent             the share of the rows that has been compared
 --   tables              the number of replicated tables
---   checked             {NODE: TIME}: the plan covers the transactions that the node has discarded up to that time
+--   checked             {NODE: TIME}: the plan covers the transactions that Spock has discarded there until that time
 --   accepted            the differences that the operator has decided to leave: see accept-differences.sql
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
 --   proposal            {id, is_approved, is_open_ended, open_copies, lookups} for the proposed changes, or null
@@ -27,7 +28,7 @@ BEGIN
   IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
   PERFORM pg_temp.read_candidates();
   PERFORM pg_temp.find_missed_commits();
-  PERFORM pg_temp.prove_changes();
+  PERFORM pg_temp.propose_row_changes();
   PERFORM pg_temp.watch_busy_rows();
   PERFORM pg_temp.list_unexplained();
   PERFORM pg_temp.list_questions();
@@ -37,7 +38,7 @@ BEGIN
   IF FOUND THEN RETURN false; END IF;
   PERFORM pg_temp.explain_questions();
   PERFORM pg_temp.offer_choices();
-  PERFORM pg_temp.take_decisions();
+  PERFORM pg_temp.record_operator_decisions();
   RETURN true;
 EXCEPTION WHEN OTHERS THEN
   UPDATE plan_comparison.scans SET failures = failures + 1, error = SQLERRM
@@ -55,8 +56,8 @@ END $$;
 DELETE FROM plan_comparison.changes;
 UPDATE plan_comparison.state SET advanced_at = now();
 SELECT pg_temp.choose_tables();
--- Each call first reads the definition of every table. So the more tables there are, the longer a call scans, which
--- keeps that overhead from making the total time quadratic.
+-- Scan for longer in a database with many tables. Each step first reads every table's definition, so with steps of
+-- a fixed length, the total time would grow quadratically.
 CREATE TEMP TABLE result AS
 SELECT pg_temp.advance(clock_timestamp() + least(:'seconds_left'::int, greatest(count(*) / 50, 10)) * interval '1 s')
   AS is_planned FROM tables;

@@ -1,8 +1,8 @@
-# Reads a repair plan, and prints what to do next. The operator must decide on each table whose differences are
-# unexplained. If a missed transaction may have written such a table, the whole plan is blocked until that decision, so
-# that no transaction is applied only in part.
+# Reads a repair plan, and prints one word for what to do next. The operator must decide on each table that differs for
+# no known reason. If a missed transaction may have written to an undecided table, the whole plan has to wait. Otherwise
+# that transaction could be applied only in part.
 #   wait      the comparison is unfinished            pause   applications have to stop writing to some tables
-#   blocked   such a table is still undecided         apply   there are changes to make
+#   blocked   the plan waits for such a decision      apply   there are changes to make
 #   ask       the proposed changes need approval      done    there are no changes to make
 include "plan-words";
 

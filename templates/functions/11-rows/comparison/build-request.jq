@@ -1,6 +1,8 @@
-# Builds request.json, the input of a row comparison. Reads four values: the output of gather_row_divergence_evidence,
-# the addresses of the nodes, {NODE: SOURCE} for the nodes that are new copies, and the --approve IDs that have already
-# been applied.
+# Builds request.json, the input of a row comparison. Reads four JSON values:
+#   the output of gather_row_divergence_evidence
+#   the addresses of the nodes
+#   {NODE: SOURCE} for the newly copied nodes
+#   the --approve IDs that have already been applied
 include "closing-rule";
 
 input | . as {$verdict} | input as $addresses | input as $copies | input as $used
@@ -11,7 +13,7 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
   earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
     (select($has_new_notes) | "may lack rows, according to a saved warning"),
-    # A comparison result saved by plan 0.4 or earlier does not say which node lacks rows, so any node may.
+    # Releases up to 0.4 did not save which node lacks rows. So with such a saved result, suspect every node.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another node in an earlier comparison"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
 # Shorten long lists, because this JSON must fit into one argument of psql. The table name "*" stands for every

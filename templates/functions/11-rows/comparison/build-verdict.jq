@@ -1,12 +1,12 @@
 # Builds the result of a row comparison, which is saved in etcd for later runs. Reads the comparison's input and its
-# last repair plan. $blocker says why the plan was not applied, and is empty otherwise.
+# last repair plan. $blocker says why the plan was not applied, or is empty if it was. The result has these fields:
 #   run                        the run of the repair script that produced this result
 #   findings, remarks          sentences on what is left to do, and on the differences that are left on purpose
 #   changes, plan_id           the row changes that are still to be made, and the ID that approves the proposed ones
 #   questions                  the tables on which the operator has yet to decide
 #   is_unfinished, is_total    whether the comparison ran out of time, and whether it was to cover all tables
 #   tables                     the tables to compare again
-#   gaps                       why nodes may lack commits. Kept while rows differ, because the evidence is deleted
+#   gaps                       why nodes may lack commits. Kept while rows differ, as the original evidence is deleted
 #   checked                    {NODE: TIME}: the comparison has covered what Spock had discarded there by that time
 #   notes                      the saved warnings about missing rows that the comparison has covered
 #   accepted                   the differences that the operator has decided to leave: see accept-differences.sql
@@ -16,9 +16,9 @@ include "plan-words";
 def remaining_missed_commits: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
   | [.gaps[]? | select(if .name then $differing[.name] else $differing != {} end)];
 
-# The fingerprints (hashes) of the rows whose differences the operator has accepted are passed to the next
-# comparison, in one argument of psql. If they are too long for that, keep only each table's overall fingerprint,
-# or else none. The only cost is that the operator may be asked about those rows again.
+# Shortens the saved hashes ("fingerprints") of the differing rows that the operator has accepted. The next
+# comparison must pass them to psql in a single argument. If they are too long, only one hash for each table is
+# kept, or none. At worst, the operator is asked about those rows again.
 def shorten_fingerprints:
   def shorten(rule): if (tojson | length) > 30000 then (.[] | objects) |= rule else . end;
   shorten(map_values(.[:1])) | shorten({});

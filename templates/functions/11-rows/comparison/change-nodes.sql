@@ -1,12 +1,12 @@
 -- Writes the row changes of a repair plan to the nodes, or undoes an earlier repair. Every repair passes through this
--- file, so this is where approval is enforced: a node's transaction is rolled back if find-unapproved.sql finds an
--- unapproved change in it. An undo needs no approval, because the operator has typed --undo with the name of the
--- repair.
+-- file, so approval is enforced here. A node's transaction is rolled back if find-unapproved.sql finds an unapproved
+-- change in it. An undo needs no approval, because the operator has typed --undo with the name of the repair.
 --
--- Each node gets all of its changes in one transaction, or none. This session sends the COMMIT, so nothing more is
--- committed once the session has been terminated. Returns an array of {node, table, inserts, updates, deletes} and
--- {node, error, is_rejection}. If a node rejects a table's proposed changes twice, the operator must decide on that
--- table.
+-- Each node gets all of its changes in one transaction, or none. This session sends the COMMIT, so terminating the
+-- session prevents any further commit. If a node rejects a table's proposed changes twice, the operator must decide on
+-- that table.
+-- Returns an array with {node, table, inserts, updates, deletes} for a success, and {node, error, is_rejection}
+-- otherwise.
 -- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
 CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE wanted text;
@@ -17,16 +17,16 @@ BEGIN
       target, wanted));
     PERFORM pg_temp.perform(target, format('pg_temp.write_rows(%L, %L)', repair, wanted));
   END LOOP;
-  -- Check foreign keys, except on a new copy that is closed to clients. Such a copy must match its source, even
-  -- if the source violates a foreign key.
+  -- Check foreign keys, except on a newly copied node that is still closed to clients. Such a node must match its
+  -- source node, even if the source node violates a foreign key.
   FOR wanted IN
     SELECT DISTINCT name FROM plan_comparison.changes
     WHERE node = target AND node NOT IN (SELECT node FROM pg_temp.list_closed_copies()) ORDER BY 1
   LOOP
     PERFORM pg_temp.perform(target, format('pg_temp.check_references(%L)', wanted));
   END LOOP;
-  -- Check for unapproved changes last. A new copy of a node needs no approval while it is closed to clients, but it
-  -- may have been opened while these rows were being written.
+  -- Check for unapproved changes last. Changes to a newly copied node need no approval while it is closed to
+  -- clients, but the node may have been opened during this transaction.
   wanted := NULL;
   IF target IN (SELECT node FROM pg_temp.find_unapproved()) THEN
     RAISE 'the changes are not approved, and the node is not a new copy that is closed to clients';
@@ -39,8 +39,8 @@ EXCEPTION WHEN OTHERS THEN
   RAISE USING MESSAGE = SQLERRM, TABLE = wanted;
 END $$;
 
--- Writes a node's changes, and leaves its transaction open. If the transaction runs into an application's lock,
--- it rolls back to release its own locks, and starts over.
+-- Writes a repair's row changes to one node, and leaves the transaction open. If an application holds a needed
+-- lock, the transaction is rolled back to release the repair's own locks, and then tried again.
 CREATE FUNCTION pg_temp.write_node(target text, repair text, is_undoing boolean) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
 BEGIN
@@ -63,6 +63,7 @@ BEGIN
   END LOOP;
 END $$;
 
+-- Repairs one node, or undoes a repair there, and commits. Returns the counts of changed rows, or the error.
 CREATE FUNCTION pg_temp.change_node(target text, repair text, is_undoing boolean) RETURNS SETOF jsonb
 LANGUAGE plpgsql AS $$
 DECLARE rejected text; is_rejection boolean;

@@ -1,6 +1,6 @@
--- Connects this session to the primary of each node, as Spock does. It calls the library of dblink without creating the
--- extension. `request` is the comparison's input: see comparison.sh. `settings` and `prelude` are SQL that prepares the
--- session on each node.
+-- Connects this session to the primary of each node, with the connection strings that Spock uses. It loads dblink's
+-- library directly, so the extension need not be created. The parameter `request` is the row comparison's input: see
+-- comparison.sh. The parameters `settings` and `prelude` are SQL that prepares the session on each node.
 -- Writes: temporary tables, and a sync event on each node
 SET application_name = :'session';
 SET enable_nestloop = off; -- a wrong estimate must not make a join take quadratic time
@@ -30,12 +30,12 @@ EXCEPTION WHEN connection_exception THEN
   RAISE 'could not connect to node %: %', n.node, reason;
 END $$;
 
--- Calls a function on a node and discards the result. dblink refuses to execute a statement that returns rows.
+-- Calls a function on a node and discards the result. dblink_exec cannot do this, because it rejects a SELECT.
 CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAGE sql AS $$
   SELECT FROM pg_temp.query(connection, format('SELECT count(*) FROM %s', call)) AS (count bigint) $$;
 
--- Returns text for an error message that lists the nodes whose synchronous standby is missing. Spock sends a node's
--- changes only once its synchronous standby has them, so the other nodes cannot catch up with such a node.
+-- Returns the end of an error message, which names each node whose synchronous standby is missing. That explains
+-- why other nodes cannot catch up: Spock sends a change only once the synchronous standby has it.
 CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('. Commits on %s wait for a synchronous standby (%s): see no-primary.md', node, names), '')
   FROM nodes, pg_temp.query(node, $sql$
@@ -43,9 +43,9 @@ CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS
     WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
       < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
 
--- Returns the end of an error message, which names the oldest transactions on a node that have more than a read
--- lock, and so may be blocking the script. Prepared transactions are listed separately, because they have no
--- session.
+-- Returns the end of an error message, which names the transactions that may be blocking the script on a node.
+-- These are the three oldest that hold more than a read lock. Prepared transactions have no session, so they are
+-- looked up separately.
 CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql AS $$
   SELECT '. Look at ' || string_agg(name, ', and ') FROM pg_temp.query(node, $sql$
     SELECT name FROM (
@@ -107,10 +107,11 @@ SELECT pg_temp.wait_for_lost_providers();
 SELECT pg_temp.catch_up();
 SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 
--- Lists the replicated tables of all nodes. `is_alike` means that the table has the same definition on all nodes.
--- `is_strict` means that a row must exist on all nodes or on none. That is not so if deletes do not replicate, or
--- if a row filter, which sees only the key of a deleted row, may block them. `largest` is the node with the most
--- rows, which chooses the key ranges to compare.
+-- Lists the replicated tables of all nodes.
+--   is_alike    the table has the same definition on all nodes
+--   is_strict   a row must exist on all nodes or on none. False if deletes do not replicate, or if the table has a
+--               row filter. A filter sees only the key of a deleted row, and so may block the delete
+--   largest     the node with the most rows. Its keys divide the table into ranges for the comparison
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
@@ -126,8 +127,8 @@ FROM nodes, pg_temp.query(node, $sql$
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- Lists the tables whose rows differ between nodes by design, and so cannot be compared: only some nodes subscribe
--- to the table's replication set, and no other set delivers the same changes to all nodes.
+-- Lists the tables that cannot be compared, because their rows differ between nodes by design. Only some nodes
+-- subscribe to such a table's replication set, and no other set delivers the same changes to all nodes.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),
@@ -149,8 +150,8 @@ UPDATE tables SET is_alike = false WHERE name IN (TABLE split_tables);
 CREATE TEMP VIEW links AS
 SELECT DISTINCT root, other FROM nodes, pg_temp.query(node, 'TABLE links') AS (root text, other text);
 
--- Sends the result of a local query to a node, where it replaces the rows of the temporary table `staged`. It is
--- sent a few megabytes at a time.
+-- Runs a query in this session, and copies its result to the temporary table `staged` on a node, replacing that
+-- table's rows. The result is sent a few megabytes at a time.
 CREATE FUNCTION pg_temp.stage(connection text, query text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE batch text;
 BEGIN

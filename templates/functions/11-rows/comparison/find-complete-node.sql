@@ -1,23 +1,22 @@
--- Chooses the node from which a repair takes its rows: the "complete" node, which is not known to have missed or
--- discarded any commit. The choice cannot be made row by row, because a row shows only the transaction that wrote it
--- last, and not whether it includes all earlier writes. Spock can skip a change without a trace, so even the complete
--- node's rows are only a proposal, which the operator has to approve.
+-- Chooses the node from which a repair takes its rows. This "complete" node is not known to have missed or discarded
+-- any commit. One node is chosen for all rows, because a single row does not show whether it includes all earlier
+-- writes. Spock can skip a change without a trace. So even the complete node's rows are only a proposal, which the
+-- operator has to approve.
 --
 -- Defines `complete_node`, which is empty if there is no such node.
 -- Writes: temporary tables
 
 -- Each row is a reason why a node's data may be wrong, such as missed commits. `name` is the affected table, if
--- that is known. `is_new` is false if the reason was carried over from an earlier comparison that left differing
--- rows.
+-- known. `is_new` is false if the reason comes from an earlier comparison, after which rows still differed.
 CREATE TEMP TABLE missed_commits (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
 
 CREATE TEMP VIEW complete_node AS
 SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM missed_commits)
 ORDER BY node LIMIT 1;
 
--- Fills `missed_commits` with the reasons why a node's data may be wrong: missed, discarded or repeated commits. A
--- commit that was applied twice counts only where repeating it changes the result: in a delta-apply column, or in a
--- table without a key.
+-- Fills `missed_commits` with the reasons why a node's data may be wrong: missed, discarded or repeated commits.
+-- Applying a commit twice does harm only in a delta-apply column or in a table without a key, so other repeated
+-- commits are ignored.
 CREATE FUNCTION pg_temp.find_missed_commits() RETURNS void LANGUAGE sql AS $$
   INSERT INTO missed_commits
   SELECT node, name, 'has missed commits of ' || origin FROM plan_comparison.evidence WHERE origin IS NOT NULL

@@ -1,6 +1,6 @@
--- A repair can destroy the only copy of a row, and no script can know which version the application needs. So a change
--- is made only if the operator has approved it. There is one exception: a new copy of a node is made equal to its
--- source without approval while it is closed to clients, because nobody can have relied on its rows yet.
+-- A repair can destroy the only copy of a row, and no script can know which version the application needs. So every
+-- change needs the operator's approval, with one exception. A newly copied node that is still closed to clients is made
+-- equal to its source node without approval. Nobody can have relied on the closed node's rows yet.
 --
 -- `find_unapproved` is the only definition of that rule. change-nodes.sql enforces it before each commit, and
 -- offer-choices.sql uses it to find out what the operator still has to approve.
@@ -18,8 +18,7 @@ CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS te
 RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
 
 -- Finds the planned row changes that the operator has not approved. Returns each change's node and `subject`. The
--- subject says what the operator would have to approve: the proposed repair as a whole, or the choice for one
--- table.
+-- subject is what needs approval: either 'the proposal', which means the whole proposed repair, or a table's name.
 CREATE FUNCTION pg_temp.find_unapproved() RETURNS TABLE (subject text, node text) LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY

@@ -1,5 +1,5 @@
-# Reads a repair plan and the result of applying it. Prints the tables with delta-apply columns (balances) in which the
-# repair has skipped rows, because an application had written those rows since the plan was made.
+# Prints the tables with delta-apply columns, such as balances, in which a repair has skipped rows. A repair skips a row
+# if an application has written to it since the plan was made. Reads the repair plan and the result of applying it.
 def count_updates($table): map(select(.table == $table).updates) | add;
 
 input as $plan | input | select(any(.error) | not)

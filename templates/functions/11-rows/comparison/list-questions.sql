@@ -1,20 +1,21 @@
--- Lists the tables for which the operator must decide which node has the right rows (the "questions"). If no missed
--- commit explains a difference, only the application's owner knows the right version. If every node may lack commits,
--- the operator is also asked about each table that those commits wrote, because its rows can be equal on all nodes and
--- still be wrong.
+-- Lists the "questions": the tables for which the operator must decide which node has the right rows. There are two
+-- kinds:
+-- - Rows differ, and no missed commit explains why. Only the application's owner knows the right version.
+-- - Every node may lack commits that wrote to the table. Its rows can then be equal on all nodes and still be wrong.
 --
 -- Defines `list_questions`.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint, is_busy boolean);
 CREATE INDEX ON unexplained (name, key);
 -- One row for each table on which the operator must decide. `obstacle` says why the table could not be compared.
--- `busy` counts the rows that applications keep writing, and `unseen` those of them that were never seen to differ.
+-- `busy` counts the rows that applications keep writing. `unseen` counts the busy rows that were never seen to
+-- differ.
 CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obstacle text, is_blocking boolean,
   is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
   needs_pause boolean, may_be_intended boolean DEFAULT false);
 
--- Fills `unexplained` with the keys whose rows differ between nodes, and for which no repair has been proposed.
--- Also removes the keys whose rows have turned out to be equal from `candidates`, the list of keys to read again.
+-- Fills the table `unexplained` with the keys of the differing rows that have no proposed repair. Also removes the
+-- keys of equal rows from the table `candidates`, so that those rows are not read again.
 CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO unexplained
   SELECT name, key, greatest(max(copies) - min(copies), 1), false FROM states
@@ -26,9 +27,9 @@ CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.candidates
   SELECT name, key FROM unexplained UNION SELECT name, key FROM plan_comparison.changes $$;
 
--- Lists the tables in which Spock has discarded the write or the delete of a differing row. Such a difference is an
+-- Lists the tables in which a row differs because Spock has discarded a change to it. Such a difference is an
 -- error, even in a table that may otherwise differ between nodes on purpose.
-CREATE FUNCTION pg_temp.list_incomplete_tables() RETURNS SETOF text LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.list_tables_with_discarded_changes() RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN
   RETURN QUERY WITH commits AS MATERIALIZED (
@@ -54,10 +55,10 @@ WHERE NOT EXISTS (TABLE complete_node) AND (
   name IN (SELECT name FROM missed_commits, request WHERE is_new OR accepted->name IS NULL)
   OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
 
--- Fills `questions` with the tables on which the operator must decide. `is_blocking` means that missed commits may
--- have written the table. The whole repair then waits for the decision, so that those commits are not applied only
--- in part. `is_expected` means that the table's rows may differ by design, and that Spock has discarded no change
--- to them, so no decision is required.
+-- Fills `questions` with the tables on which the operator must decide.
+--   is_blocking   missed commits may have written to the table. The whole repair waits for the decision, so that
+--                 no commit is applied only in part
+--   is_expected   no decision is needed: the rows may differ by design, and Spock has discarded no change to them
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     written AS (
@@ -69,15 +70,15 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
       UNION SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
       UNION SELECT name FROM unexplained JOIN missed_writes USING (name, key)
       WHERE node IN (SELECT node FROM missed_commits) AND (NOT is_busy OR name IN (SELECT name FROM withheld))
-      -- A row can differ because of a missed commit even if a later commit wrote it last: it keeps parts of
-      -- earlier writes, such as a sum, or a large value that the later update left unchanged.
+      -- A missed commit can explain a difference even if a later commit has updated the row. The row still has
+      -- parts of earlier writes, such as a sum, or a large value that the update left unchanged.
       UNION SELECT name FROM written JOIN tables USING (name) WHERE has_deltas
       UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
       GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
   INSERT INTO questions
   SELECT name, sum(rows), NULL, name IN (TABLE suspects),
     NOT is_strict AND NOT has_deltas AND name NOT IN (TABLE suspects)
-      AND name NOT IN (SELECT pg_temp.list_incomplete_tables())
+      AND name NOT IN (SELECT pg_temp.list_tables_with_discarded_changes())
   FROM (SELECT name, rows FROM unexplained UNION ALL SELECT name, 0 FROM disputed) AS asked
   JOIN tables USING (name) GROUP BY name, is_strict, has_deltas
   UNION ALL
@@ -98,14 +99,15 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
 
   UPDATE questions SET answer = 'leave it' FROM request WHERE is_accepting $$;
 
--- Lists the tables that a foreign key links to a table on which the operator has yet to decide. Repairing only one
--- side could violate the foreign key. So the linked tables are compared too, and the operator is asked about them
--- even if their differences were accepted earlier or may be intended.
+-- Lists the tables that share a foreign key with an undecided table, one that awaits the operator's decision.
+-- Repairing only one side could violate the foreign key, so these tables are compared too. The operator is asked
+-- about their differences, even about those that were accepted earlier or may be intended.
 CREATE TEMP VIEW tied AS
 SELECT name FROM tables WHERE root IN (
   SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
   WHERE rows > 0 AND answer IS NULL AND NOT is_expected);
 
+-- Asks the operator about each differing table that a foreign key links to an undecided table.
 CREATE FUNCTION pg_temp.ask_about_linked_tables() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   LOOP
@@ -136,9 +138,9 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   WHERE tables.name = q.name AND obstacle IS NULL;
   UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
--- Lists the nodes that lack commits, to suggest which one to rebuild, with the number of rows that a rebuild would
--- lose. If any node has missed commits, a node that has merely discarded transactions is not suggested, because it
--- may have the only copy of the commits that the other node has missed.
+-- Lists the nodes that lack commits, so that the script can suggest one to rebuild. `rows` counts the rows that the
+-- rebuild would lose. A node that has only discarded transactions is listed only if no node has missed commits.
+-- Otherwise it might have the only copy of those commits.
 CREATE TEMP VIEW lagging AS
 WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
   versions AS (

@@ -1,19 +1,18 @@
--- Builds the repair choices that the operator can approve. The rows are read again after the approval, and may have
--- changed since they were shown. So each choice has a list of the row changes that it allows (its "terms"), and its
--- --approve ID is a hash of that list. If other changes are needed by then, the ID no longer matches, and the script
--- asks again.
+-- Builds the repair choices that the operator can approve. An approval must cover only what the operator has seen, but
+-- rows may change before the repair runs. So each choice has a list of the row changes that it allows, called its
+-- "terms". Its --approve ID is a hash of that list. If other changes are needed later, the ID no longer matches, and
+-- the script asks again.
 --
 -- A choice has a `subject` and an `answer`:
 --   'the proposal'   'apply'                    make the changes that prove-changes.sql has proposed
 --   a table          a node, or 'leave it'      take that node's rows, or leave the difference
 --
--- A term allows one `kind` of change (insert, update or delete) to a table on a node, using the rows of a source node.
--- It identifies the row by its `key`, and also by the `xid` of the version to be replaced, unless applications keep
--- writing that row. If the set of differing rows itself keeps changing, the ID would change before the operator could
--- type it. Such a choice `is_open_ended`: its terms have no key, so they cover any row, but no other kind of change,
--- table, node or source.
+-- A term allows one `kind` of change (insert, update or delete) to one table on one node, from one source node. It
+-- names the row by its `key`. It also names the row's version by its `xid`, unless applications keep writing the row.
+-- If different rows keep diverging, the ID would change before the operator could type it. The choice is then flagged
+-- `is_open_ended`. Its terms have no key, so they allow the same kind of change to any row of the table.
 --
--- Defines `offer_choices` and `take_decisions`.
+-- Defines `offer_choices` and `record_operator_decisions`.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE choices (subject text COLLATE "C", answer text, is_open_ended boolean, is_blocking boolean,
   counts jsonb DEFAULT '[]', id text);
@@ -24,9 +23,9 @@ CREATE TEMP TABLE terms (subject text COLLATE "C", answer text, node text, name 
 -- --approve ID. `members` has the IDs of the per-table choices that it stands for.
 CREATE TEMP TABLE joint_choices (answer text, id text, members text[]);
 
--- Lists the row changes that each node would need if the operator chose the rows of the node `source`.
--- `is_possible` is false if applications keep writing the row that would be replaced, or a row with delta-apply
--- columns.
+-- Lists the row changes that each node would need if the operator decided that the node `source` is right.
+-- `is_possible` is false if a change has to wait, because applications keep writing the row. In a table without
+-- delta-apply columns, further updates on the source node alone do not make the change wait.
 CREATE TEMP VIEW alternatives AS
 SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR has_deltas AS keeps_changing,
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
@@ -50,10 +49,11 @@ BEGIN
   RETURN left(hash, 8);
 END $$;
 
--- Offers all proposed row changes to the operator as one choice. For missed commits, the approval also covers rows
--- that go missing before the repair runs, because a node that lacks a row discards every later transaction that
--- updates it. For a newly copied node that already accepts clients, the approval covers only the rows found so far.
-CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
+-- Offers all proposed row changes to the operator as one choice. A node with missed commits keeps diverging,
+-- because it discards every transaction that updates a missing row. So for such a node, the approval also covers
+-- rows that diverge before the repair runs. For a newly copied node that already accepts clients, the approval
+-- covers only the rows found so far.
+CREATE FUNCTION pg_temp.offer_proposed_changes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms
   SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
   FROM plan_comparison.changes JOIN nodes USING (node)
@@ -62,8 +62,8 @@ CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices SELECT subject, answer, bool_or(key IS NULL), true FROM terms GROUP BY 1, 2 $$;
 
 -- Offers the choices for each undecided table: take one node's rows, or leave the difference. Values in delta-apply
--- columns keep changing while the operator decides. So in a table with such columns, choosing a node that has
--- missed no commits approves updates to any row.
+-- columns keep changing while the operator decides. So in a table with such columns, the approval covers updates to
+-- any row, provided that the chosen node has missed no commits.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
   SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits),
@@ -101,11 +101,11 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
     FROM unexplained JOIN states USING (name, key) WHERE NOT is_busy GROUP BY 1) AS differing USING (name)
   WHERE choices.answer = 'leave it' $$;
 
--- Builds the choices that the operator can approve, and hashes each into its --approve ID. The ID must change when
--- the situation does, even for a choice that does not list its rows. So the hash also covers which nodes may lack
--- commits and, for a choice about missed commits, which commits those are.
+-- Builds the choices that the operator can approve, and hashes each choice into its --approve ID. The ID must
+-- change when the situation changes, even if the choice lists no rows. So the hash also covers the nodes that may
+-- lack commits. For a choice about missed commits, it covers those commits too.
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
-  SELECT pg_temp.offer_first_choice();
+  SELECT pg_temp.offer_proposed_changes();
   SELECT pg_temp.offer_table_choices();
   ANALYZE terms (subject, answer);
   UPDATE choices SET id = pg_temp.make_id(ROW(choices.subject, choices.answer, summary.terms,
@@ -141,9 +141,10 @@ SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM 
 GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 
 -- Saves the row changes that the operator has approved, until this run of the script ends. A repair can take
--- several passes, and the remaining changes get a new ID in each pass, so without this list the operator would be
--- asked again. An approval that covers any row of a table is revoked if its source node turns out to lack commits.
--- Approvals by --source-of-truth are not kept, because each pass evaluates that option again.
+-- several passes, and the remaining changes get a new ID in each pass. Without the saved list, the operator would
+-- be asked again each time. Two kinds of approval are deleted first:
+-- - an approval for any row of a table, if its source node has turned out to lack commits
+-- - an approval by --source-of-truth, because each pass evaluates that option again
 CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.approvals
   WHERE run <> (SELECT run FROM request) OR id IS NULL
@@ -157,7 +158,7 @@ CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   ANALYZE plan_comparison.approvals $$;
 
 -- Records the operator's decision on each table whose rows differ, and adds the resulting row changes to the plan.
-CREATE FUNCTION pg_temp.take_decisions() RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.record_operator_decisions() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.record_approvals();
   UPDATE questions SET answer = approved.answer FROM (
     SELECT subject, answer FROM plan_comparison.approvals JOIN choices USING (subject, answer) WHERE answer <> 'leave it'
@@ -177,10 +178,11 @@ CREATE FUNCTION pg_temp.take_decisions() RETURNS void LANGUAGE sql AS $$
     UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
   DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
 
-  -- Request a pause of the writes to a table whose differing rows keep changing, if the operator has chosen a
-  -- node's rows for it, or if a newly copied node is waiting for those rows to be verified. Other planned changes
-  -- are applied first, because they may make the pause unnecessary. For a table with delta-apply columns, such as
-  -- balances, the pause is requested at once.
+  -- Ask applications to pause their writes to a table whose differing rows keep changing. A pause is needed if:
+  -- - the operator has decided which node is right for the table, or
+  -- - a newly copied node is waiting for the table to be verified.
+  -- Other planned changes are applied first, because they may make the pause unnecessary. Only a table with
+  -- delta-apply columns asks for its pause at once.
   UPDATE questions AS q SET needs_pause = true FROM tables
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'

@@ -7,7 +7,8 @@ def describe_counts: . as $all
   | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
     | select(. > 0) | count($noun)] | join(", ");
 def describe_by_node: group_by(.node | natural_key) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-# A question is a table on which the operator must decide. Its `obstacle` says why it could not be compared.
+# Describes a "question": a table on which the operator must decide. `obstacle` is set if the table could not be
+# compared, and says why.
 def describe_question: .obstacle
   // if .rows == 0 then "the nodes agree on \(.table), but may all lack some of its writes"
     elif .unseen == .rows then "\(.rows | count("row")) of \(.table) changed too often to be compared"

@@ -1,9 +1,9 @@
--- Proposes row repairs. Nodes may have differed since before the incident, even on purpose, so a difference alone does
--- not say which node is right. A change is therefore proposed in only two cases. A row that a missed commit wrote is
--- taken from a node that has missed no commits. A row on a newly copied node is taken from the node that it was copied
--- from. The operator decides on every other difference.
+-- Proposes row repairs. A difference alone does not say which node is right: nodes may have differed before the
+-- incident, even on purpose. So a change is proposed in only two cases, and the operator decides on all others:
+-- - A missed commit wrote the row. The row is taken from a node that has missed no commits.
+-- - The row is on a newly copied node. It is taken from that node's source node.
 --
--- Defines `prove_changes`. Whether a change may be made is decided elsewhere: see find-unapproved.sql.
+-- Defines `propose_row_changes`. Whether a change may be made is decided elsewhere: see find-unapproved.sql.
 -- Writes: plan_comparison, and temporary tables
 
 -- `states` has each node's version of each row that seemed to differ. Every row is read twice, and `is_unmoved`
@@ -12,6 +12,7 @@ CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text
   hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb,
   is_unmoved boolean, is_still_there boolean, xid bigint);
 
+-- Fills the table `states` with each node's version of the rows that seemed to differ.
 CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   WITH keys AS (SELECT name, key FROM readings GROUP BY 1, 2 HAVING every(is_shared))
   INSERT INTO states
@@ -40,8 +41,8 @@ RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE
     greatest(abs(own.copies - source.copies), 1), own.xid
   WHERE (own.hash, own.copies) IS DISTINCT FROM (source.hash, source.copies) $$;
 
--- The writes that a node has missed, or has applied twice. A delete has no hash. In a table without a key,
--- identical rows can only be counted, so `copies` is the number that the node lacks (negative for a surplus).
+-- The row writes that a node has missed, or has applied twice. `hash` is null for a delete. In a table without a
+-- key, `copies` is the number of identical rows that the node lacks, or is negative for a surplus.
 CREATE TEMP TABLE missed_writes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
   hash bigint, copies bigint, reason text);
 
@@ -56,9 +57,10 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   UNION ALL SELECT name, key, node, at, NULL, -1, 'discarded since the loss' FROM discarded_deletes
   UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
-  -- Rows that this repair has inserted, but that the application has deleted meanwhile: the replicated delete
-  -- arrived before the insert, and had no effect. This is certain only if the table replicates every delete, update
-  -- and truncate. Otherwise the row may be meant to stay. find-unapproved.sql matches the text of this reason.
+  -- Find rows that this repair has inserted although the application had just deleted them. The replicated delete
+  -- arrived before the insert, and so had no effect. This applies only to tables that replicate every delete,
+  -- update and truncate; in other tables the row may be meant to stay. find-unapproved.sql relies on the text
+  -- below.
   UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair'
   FROM states JOIN plan_comparison.inserts USING (node, name, key, xid) JOIN tables USING (name)
   WHERE is_strict AND has_updates AND has_truncates
@@ -67,11 +69,12 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
   ANALYZE missed_writes $$;
 
--- Lists the tables that are left out of the proposed repair, with the reason. The operator decides on each
--- separately. A table whose repair a node has rejected is listed only after a second rejection, because a
--- concurrent write may have caused the first.
+-- Lists the tables that are left out of the proposed repair, with the reason. The operator decides on each table
+-- separately. One reason is that a node has rejected the table's repair twice. A single rejection does not count,
+-- because a concurrent write may have caused it.
 CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
 
+-- Fills the table `withheld` with the tables that must be left out of the proposed repair.
 CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   WITH RECURSIVE rejected AS (
     SELECT root, rejection FROM plan_comparison.scans JOIN tables USING (name) WHERE rejections >= 2
@@ -82,9 +85,9 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   ) AS reasons (name, reason)
   GROUP BY name $$;
 
--- Proposes to copy a row from the node that has missed no commits to a node that lags. It does so only if the
--- lagging node's missed writes explain the difference, and that node has not written the row since. Proposes
--- nothing if --source-of-truth names a different node.
+-- Proposes to copy rows to a lagging node from the node that has missed no commits. A row is proposed only if a
+-- missed write explains its difference, and the lagging node has not written the row since. Proposes nothing if
+-- --source-of-truth names a different node.
 CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, name, key, change.*, reason, source.node
@@ -101,10 +104,10 @@ CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
         AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)
       ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
--- Proposes to make each differing row on a newly copied node equal to the row on its source node. A row that a
--- client has written on the copy is kept. So is a row that the source lacks in a table whose deletes stay local:
--- the source may have purged it, and the copy may be the last node that has it. Proposes nothing if the copy
--- already accepts clients and --source-of-truth names a node other than its source node.
+-- Proposes to make the rows of a newly copied node equal to those of its source node. The exceptions are:
+-- - a row that a client has written on the new node
+-- - a row that the source lacks, if the table's deletes do not replicate. The new node may have its last copy
+-- - all rows, if the new node already accepts clients and --source-of-truth names another node than its source
 CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node
@@ -118,7 +121,7 @@ CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS
     AND ((SELECT request.source FROM request) IN ('', source.node)
       OR own.node IN (SELECT node FROM pg_temp.list_closed_copies())) $$;
 
-CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.propose_row_changes() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.collect_states();
   SELECT pg_temp.list_missed_writes();
   SELECT pg_temp.withhold_tables();

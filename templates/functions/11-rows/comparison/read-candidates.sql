@@ -1,6 +1,6 @@
--- The table scan finds the keys whose rows seem to differ between nodes (the "candidates"). Some differ only because a
--- change was still replicating. So each node's version of those rows is read twice: in a snapshot, which contains only
--- whole commits, and again after all nodes have caught up, when any such change has arrived.
+-- The table scan finds the "candidates": the keys whose rows seem to differ between nodes. Some rows differ only
+-- because a change was still replicating. So each candidate is read twice on every node. The first reading uses a
+-- snapshot, which contains only whole commits. The second reading follows once all nodes have caught up.
 --
 -- Defines `read_candidates`, which stores both versions in `readings`.
 -- Writes: temporary tables
@@ -29,24 +29,25 @@ BEGIN
   UPDATE plan_comparison.state SET read_at = (SELECT min(at) FROM cutoffs);
 END $$;
 
+-- Whether a commit was made no later than the snapshot on its origin node.
 CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boolean LANGUAGE sql
 RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
--- Returns the time of the first commit that any node has missed, or null. That includes a commit that Spock
--- discarded during this incident only because its connection broke.
+-- Returns the time of the first commit that any node has missed, or null. A commit also counts as missed if Spock
+-- discarded it during this incident because of a broken connection.
 CREATE FUNCTION pg_temp.find_first_missed_commit() RETURNS timestamptz LANGUAGE sql AS $$
   SELECT least(
     (SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'),
     (SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
       WHERE kind = 'doubt'),
     (SELECT min(at) FROM request, nodes,
-      pg_temp.query(node, format('SELECT pg_temp.find_first_interruption(%L)', recent_from)) AS (at timestamptz)
+      pg_temp.query(node, format('SELECT pg_temp.find_first_needless_discard(%L)', recent_from)) AS (at timestamptz)
       WHERE NOT is_accepting)) $$;
 
--- Reads Spock's log of discarded transactions, and adds their keys to those that are compared. A node that lacks a
--- row discards every transaction that updates that row. So transactions discarded since the first missed commit
--- count as missed too, and older ones do not. Keys discarded since this comparison began are always added, because
--- the table scan may already have passed them.
+-- Reads Spock's log of discarded transactions, and adds their rows to the comparison. A node that lacks a row
+-- discards every transaction that updates the row. So transactions discarded since the first missed commit count as
+-- missed too. Rows discarded since this comparison began are always added, because the table scan may already have
+-- passed them.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   since timestamptz := pg_temp.find_first_missed_commit();
@@ -85,11 +86,13 @@ BEGIN
   END LOOP;
 END $$;
 
+-- Sends the keys of one application table to a node, into its temporary table `staged`.
 CREATE FUNCTION pg_temp.stage_keys(connection text, source regclass, wanted text) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.stage(connection, format(
     'SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies, NULL AS xid FROM %s WHERE name = %L',
     source, wanted)) $$;
 
+-- Reads one node's version of a table's seemingly differing rows into the table `readings`.
 CREATE FUNCTION pg_temp.read_table(wanted text, n nodes, connection text, is_later boolean) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE needs_stored_key boolean := NOT is_later AND EXISTS (
@@ -117,9 +120,9 @@ CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql A
     dropped AS (DELETE FROM plan_comparison.candidates WHERE name = wanted AND key IN (TABLE equal))
   DELETE FROM readings WHERE name = wanted AND key IN (TABLE equal) $$;
 
--- Reads every node's version of the rows that seemed to differ, before and after replication has caught up. In a
--- table without a key, rows are never updated. So its rows are read only once, and every node counts only those
--- committed before the same point in time.
+-- Reads every node's version of the rows that seemed to differ, before and after replication has caught up. A table
+-- without a key is read only once, because its rows are never updated. For such a table, all nodes count the rows
+-- that were committed before the same point in time.
 CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN
@@ -132,7 +135,7 @@ BEGIN
     PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
     PERFORM pg_temp.drop_equal_keys(scan.name) WHERE NOT scan.has_deltas; -- see watch_busy_rows
     PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
-    PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_same_storage(%L)', scan.name)) FROM nodes;
+    PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_not_rewritten(%L)', scan.name)) FROM nodes;
   END LOOP;
   PERFORM pg_temp.execute(node || ' snapshot', 'ROLLBACK') FROM nodes;
   FOR scan IN

@@ -6,8 +6,9 @@ CREATE TEMP VIEW scans AS
 SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest, tables.has_deltas
 FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
 
--- Chooses the tables to compare: those that missed or discarded commits have written, or all tables if that is not
--- known. If a chosen table no longer exists, it may have been renamed, so all tables are compared.
+-- Chooses the tables to compare: those that missed or discarded commits have written to. All tables are compared if
+-- the affected tables are unknown. The same goes if an affected table no longer exists, as it may have been
+-- renamed.
 CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.scans (name)
   SELECT name FROM plan_comparison.evidence WHERE name IS NOT NULL
@@ -66,7 +67,7 @@ BEGIN
     WHILE NOT scan.is_done AND scan.failures < 3 LOOP
       started := clock_timestamp();
       SELECT key INTO next FROM pg_temp.query(scan.largest, format(
-        'SELECT pg_temp.find_bound(%L, %L, %s)', scan.name, scan.bound, scan.step)) AS (key text);
+        'SELECT pg_temp.find_end_of_key_range(%L, %L, %s)', scan.name, scan.bound, scan.step)) AS (key text);
       PERFORM pg_temp.compare_range(scan.name, ARRAY[scan.bound, next],
         CASE WHEN next IS NULL THEN least(scan.step, scan.size) ELSE scan.step END);
       UPDATE plan_comparison.scans SET bound = next, is_done = next IS NULL, rows = rows + step,

@@ -13,6 +13,7 @@ SELECT ROW('layout 6', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
+-- Creates the empty tables in which a comparison keeps its progress.
 CREATE FUNCTION pg_temp.create_state() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   DROP SCHEMA IF EXISTS plan_comparison CASCADE;
@@ -36,9 +37,10 @@ BEGIN
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 
--- Reads the WAL of the node `holder` to find out what certain commits have changed. `call` is the SQL function call
--- that selects those commits, into the table `commits` on that node. `origin_id` is 0 for the node's own commits.
-CREATE FUNCTION pg_temp.examine(holder text, origin_id oid, call text)
+-- Finds out what certain commits have changed, by reading the WAL of the node named in the argument `holder`. The
+-- argument `call` is an SQL function call that puts those commits into the table `commits` on that node.
+-- `origin_id` is 0 for the node's own commits.
+CREATE FUNCTION pg_temp.examine_wal(holder text, origin_id oid, call text)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
   SELECT pg_temp.execute(holder, 'TRUNCATE commits, records');
   SELECT 'doubt', NULL, 'are too far back to be found', now()
@@ -50,6 +52,7 @@ CREATE FUNCTION pg_temp.is_logging_discards(node text) RETURNS boolean LANGUAGE 
   SELECT logging IS DISTINCT FROM 'none'
   FROM pg_temp.query(node, $sql$ SELECT current_setting('spock.exception_logging', true) $sql$) AS (logging text) $$;
 
+-- Finds out from the WAL which tables the missed or repeated commits have changed.
 CREATE FUNCTION pg_temp.collect_evidence() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO plan_comparison.losses
@@ -63,7 +66,8 @@ BEGIN
   SELECT DISTINCT loss.node, origin, found.*
   FROM plan_comparison.losses AS loss JOIN nodes AS holder ON holder.node <> loss.node AND origin_id IS NOT NULL,
     CAST(CASE origin_id WHEN holder.id THEN 0 ELSE origin_id END AS oid) AS local_id,
-    pg_temp.examine(holder.node, local_id, format('pg_temp.find_commits(%s, %L, %L)', local_id, after, before)) AS found;
+    pg_temp.examine_wal(holder.node, local_id,
+      format('pg_temp.find_commits(%s, %L, %L)', local_id, after, before)) AS found;
   INSERT INTO plan_comparison.evidence
   SELECT node, origin, 'doubt', NULL, 'came from a node that has been removed' FROM plan_comparison.losses WHERE origin_id IS NULL
   UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard other transactions, which that node does not log', other.node)
@@ -72,7 +76,7 @@ BEGIN
   -- A commit that was applied twice does not prove that rows differ, but shows which tables to compare.
   INSERT INTO plan_comparison.evidence (node, kind, name)
   SELECT DISTINCT node, CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
-  FROM nodes, pg_temp.examine(node, 0, format('pg_temp.find_replays(%L, %L)', replayed->>0, replayed->>1))
+  FROM nodes, pg_temp.examine_wal(node, 0, format('pg_temp.find_replays(%L, %L)', replayed->>0, replayed->>1))
   WHERE replayed <> '[]'
   UNION SELECT node, 'anything', NULL FROM nodes WHERE replayed = '[]';
   ANALYZE plan_comparison.evidence;

@@ -1,6 +1,6 @@
--- Each row that seems to differ between nodes is read twice. If the row was written in between (it is "busy"), the two
--- readings prove nothing, and assuming that the nodes agree could hide a lost write. So a busy row is read again, on
--- all nodes at once, until the nodes are seen to agree or the time is up.
+-- Each row that seems to differ between nodes is read twice. A row is "busy" if it was written in between. Its two
+-- readings then prove nothing, and assuming that the nodes agree could hide a lost write. So a busy row is read again
+-- on all nodes at once, until the nodes agree or the time is up.
 --
 -- Defines `watch_busy_rows`. The rows that it leaves in `busy` differ, or could not be compared.
 -- Writes: temporary tables
@@ -11,7 +11,7 @@ CREATE TEMP TABLE samples (name text COLLATE "C", key text COLLATE "C", hash big
 CREATE TEMP VIEW watched AS SELECT * FROM busy WHERE mismatches < 3;
 
 -- Reads the frequently written rows on all nodes at the same moment, and stores their hashes in `samples`. Returns
--- a time such that every earlier commit had reached every node when the rows were read.
+-- the time up to which every commit had replicated to all nodes at that moment.
 CREATE FUNCTION pg_temp.take_samples() RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE connections text[] := array_agg(node || ' snapshot') FROM nodes; connection text; snapshots jsonb; wanted text;
 BEGIN
@@ -26,25 +26,25 @@ BEGIN
     PERFORM pg_temp.stage_keys(connection, 'watched', wanted);
     INSERT INTO samples SELECT wanted, * FROM pg_temp.query(connection, format(
       'SELECT key, hash, at FROM pg_temp.read_versions(%L, false)', wanted)) AS (key text, hash bigint, at timestamptz);
-    PERFORM pg_temp.perform(connection, format('pg_temp.require_same_storage(%L)', wanted));
+    PERFORM pg_temp.perform(connection, format('pg_temp.require_not_rewritten(%L)', wanted));
   END LOOP;
   PERFORM pg_temp.set_current_table(NULL);
   PERFORM pg_temp.execute(c, 'ROLLBACK') FROM unnest(connections) AS c;
   PERFORM pg_temp.catch_up();
   RETURN coalesce(min(at), 'infinity') FROM unnest(connections) AS c,
-    pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen(%L)', snapshots->>c)) AS (at timestamptz);
+    pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen_commit(%L)', snapshots->>c)) AS (at timestamptz);
 END $$;
 
--- Lists the keys of the rows that have been overwritten on every node since they were first seen to differ. If
--- updates replicate the whole row, any earlier difference in such a row is gone.
+-- Lists the keys of the rows that have been overwritten on every node since they were first seen to differ. The
+-- overwrite has removed the difference, because only tables whose updates replicate the whole row are considered.
 CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key text) LANGUAGE sql AS $$
   SELECT name, key FROM readings JOIN tables USING (name) WHERE has_whole_updates GROUP BY name, key
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
     AND min(at) FILTER (WHERE is_later) > max(at) FILTER (WHERE NOT is_later) $$;
 
--- Rereads the rows that applications keep writing, until they are equal on all nodes or 15 s have passed. For a
--- delta-apply column, such as a balance, Spock replicates the amount that was added. A wrong balance can look right
--- while the same amount is still replicating, so such a row counts as equal only if no change to it was in flight.
+-- Rereads the rows that applications keep writing, until they are equal on all nodes or 15 s have passed. A row
+-- with delta-apply columns counts as equal only if no change to it was in flight. Otherwise a wrong balance could
+-- look right, just because an amount of the same size has yet to arrive.
 CREATE FUNCTION pg_temp.watch_busy_rows() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + interval '15 s'; horizon timestamptz;
 BEGIN

@@ -1,6 +1,6 @@
 -- Defines `check_references`, which fails if this transaction's changes to a table have broken a foreign key. A repair
--- runs in the replica role, in which Postgres does not check foreign keys. Enabling those checks would also cascade the
--- changes to other tables. The parent and the child table are each read with the privileges of their owner.
+-- runs with session_replication_role = replica, so Postgres does not check foreign keys. Turning Postgres's checks on
+-- would also cascade the changes to other tables. Each table is read with the privileges of its owner.
 -- Writes: temporary tables
 
 -- Lists the foreign keys from and to a table. `child_match` and `parent_match` are SQL conditions that test whether
@@ -26,10 +26,11 @@ RETURNS TABLE (name name, child regclass, parent regclass, child_columns text[],
   WHERE contype = 'f' AND conparentid = 0 AND (conrelid IN (TABLE family) OR confrelid IN (TABLE family))
   GROUP BY 1, 2, 3 $$;
 
+-- Returns the values of the named columns from a row in JSON form.
 CREATE FUNCTION pg_temp.pick_values(row_json jsonb, names text[]) RETURNS text[] LANGUAGE sql
 RETURN ARRAY(SELECT row_json->>name FROM unnest(names) AS name);
 
--- Returns those keys in the temporary table `staged` for which `relation` has a row that meets the condition.
+-- Returns the keys from the temporary table `staged` that match a row of `relation`, according to `condition`.
 CREATE FUNCTION pg_temp.find_staged(relation regclass, condition text) RETURNS SETOF text[] LANGUAGE sql AS $$
   SELECT key FROM pg_temp.run_as_owner(relation, 'key text[], old_row jsonb, new_row jsonb', format(
     'SELECT s.key, NULL::jsonb, NULL::jsonb FROM pg_temp.staged AS s WHERE EXISTS (SELECT FROM %s %s AS t WHERE %s)',

@@ -10,6 +10,7 @@ RETURNS SETOF record STRICT LANGUAGE c AS 'pageinspect', 'heap_page_items';
 CREATE FUNCTION pg_temp.split_tuple(oid, bytea, int, int, text) RETURNS bytea[]
 LANGUAGE c AS 'pageinspect', 'tuple_data_split';
 
+-- Returns the on-disk bytes of a tuple's key columns, in hexadecimal.
 CREATE FUNCTION pg_temp.describe_key(t tables, data bytea, infomask int, infomask2 int, bits text) RETURNS text
 LANGUAGE sql RETURN (
   SELECT string_agg(encode(attributes[number], 'hex'), ' ' ORDER BY place)
@@ -25,7 +26,8 @@ CREATE FUNCTION pg_temp.describe_logged_key(t tables, tuple bytea) RETURNS text 
   FROM CAST(get_byte(tuple, 0) + 256 * get_byte(tuple, 1) AS int) AS infomask2,
     CAST(get_byte(tuple, 2) + 256 * get_byte(tuple, 3) AS int) AS infomask);
 
--- Returns the on-disk key of a live row. An open snapshot must see the row, so that vacuum cannot remove it.
+-- Returns the on-disk bytes of a live row's key. The caller must hold a snapshot that sees the row, so that VACUUM
+-- cannot remove it.
 CREATE FUNCTION pg_temp.describe_stored_key(t tables, tid tid) RETURNS text LANGUAGE sql RETURN (
   SELECT pg_temp.describe_key(t, t_data, t_infomask, t_infomask2, t_bits)
   FROM CAST(tid::text AS point) AS place, pg_temp.list_items(pg_temp.read_page(t.name, place[0]::bigint))

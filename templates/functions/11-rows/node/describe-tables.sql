@@ -3,12 +3,13 @@
 --   shape       what has to be the same on all nodes to compare the table
 --   key_text    the row's key as an array of text. Without a key, it is the row's hash
 --   hash        a hash of the columns that replication keeps equal
---   scan_hash   like `hash`, but differs between nodes for a recently written row with delta-apply columns, so that
---               such a row is examined again: its values may be equal only by chance
+--   scan_hash   like `hash`, except for a recently written row with delta-apply columns. Such a row may be equal only
+--               by chance, so it gets a different hash on each node, which has it examined again
 --   is_shared   whether the row is replicated: it passes the row filter, or came from another node
---   key_match   whether the row has the staged key. Operators are named with their schema, so that no other can match
--- A table `has_deltas` if it has delta-apply columns. It `has_whole_updates` if a replicated update replaces the entire
--- row. A `caveat` says why the script proposes no repair for the table, and leaves the choice to the operator.
+--   key_match   whether row `t` has the key in `s`. Operators are schema-qualified, so that users cannot replace them
+--   has_deltas          the table has delta-apply columns
+--   has_whole_updates   a replicated update replaces the entire row
+--   caveat              why the script proposes no repair for the table, and leaves the choice to the operator
 -- Writes: temporary tables
 CREATE TEMP TABLE members AS
 SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,
@@ -20,8 +21,8 @@ WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscrip
 CREATE INDEX ON members (id);
 
 -- Lists the columns of the replicated tables. `is_portable` is false for enums, arrays and composites, whose
--- on-disk form contains OIDs that differ between nodes. The column options n_distinct and pg_attver (which recent
--- Postgres releases add to every column) are ignored, because they do not affect rows.
+-- on-disk form contains OIDs that differ between nodes. The column options n_distinct and pg_attver are ignored,
+-- because they do not affect rows. Recent Postgres releases add pg_attver to every column.
 CREATE TEMP TABLE columns AS
 SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(atttypid, atttypmod) AS type, place,
   ARRAY(SELECT option_name FROM pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)') AS options,
@@ -61,6 +62,7 @@ WHERE CASE contype WHEN 'f' THEN to_jsonb(c) @> '{"conperiod": true}' OR EXISTS 
     SELECT FROM columns WHERE id = side.id AND number = ANY (numbers) AND NOT is_replicated)
   ELSE condeferrable OR contype NOT IN ('p', 'u', 'x', 'c', 'n') END;
 
+-- Returns the name of a partition's root table, or else the table's own name.
 CREATE FUNCTION pg_temp.get_root(relation regclass) RETURNS text LANGUAGE sql
 RETURN coalesce(pg_partition_root(relation), relation)::text;
 
@@ -137,7 +139,7 @@ BEGIN
   RETURN t;
 END $$;
 
--- Builds the SQL condition that matches a table row `t` to the key in `s`, a row of the staging table. It compares
--- the keys by value, to use the index, and also as text, because keys such as 1.0 and 1.00 are equal by value.
+-- Builds the SQL condition that a table's row `t` has the key in `s`, a row of the temporary table `staged`. The
+-- keys are compared by value, so that the index is used. They are also compared as text, to tell 1.0 from 1.00.
 CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
 RETURN concat(t.key_match || ' AND ', t.key_text, ' = s.key');

@@ -8,15 +8,16 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
   remote_old_tup, remote_new_tup
 FROM spock.exception_log;
 
--- Returns when Spock first discarded a valid transaction. Spock does that if its connection breaks while it is
--- applying the transaction. In spock.exception_log, all entries of such a transaction blame another statement, and
--- none has an error of its own.
-CREATE FUNCTION pg_temp.find_first_interruption(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
+-- Returns when Spock first discarded a valid transaction, which it does if its connection breaks in
+-- mid-transaction. Such a transaction is recognized in spock.exception_log: none of its entries has an error of its
+-- own.
+CREATE FUNCTION pg_temp.find_first_needless_discard(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
   HAVING min(retry_errored_at) > since
     AND every(error_message ~ '^transdiscard: [a-z]+ discarded due to exception (at command|[(]root cause)')
   ORDER BY 1 LIMIT 1 $$;
 
+-- Returns the key columns of a row from Spock's exception log, or null if one of them is missing.
 CREATE FUNCTION pg_temp.pick_key(t tables, tuple jsonb) RETURNS jsonb LANGUAGE sql
 RETURN (SELECT jsonb_object_agg(attname, value) FROM jsonb_to_recordset(tuple) AS (attname text, value jsonb)
   WHERE attname = ANY (t.key_names) HAVING count(value) = cardinality(t.key_names));

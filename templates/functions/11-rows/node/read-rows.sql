@@ -1,5 +1,5 @@
--- Defines the functions that read an application's table on a node. `bounds` is a pair of keys, {after, up to and
--- including}, that limits a read. A null element means no limit.
+-- Defines the functions that read an application's table on a node. Their argument `bounds` limits a read to a range of
+-- keys, {lower bound (exclusive), upper bound (inclusive)}. A null bound means no limit.
 -- Writes: temporary functions
 CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
 CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
@@ -17,9 +17,9 @@ BEGIN
   RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
 END $$;
 
--- Runs a query as the table's owner, because even planning it can call the owner's functions, which must not
--- run as superuser. It uses SECURITY DEFINER, because those functions could undo a SET ROLE, and it rolls back
--- their side effects. All reads reuse run_query, because a session never frees the functions that it has compiled.
+-- Runs a query as the table's owner, and rolls back any side effects. Even planning a query can call the owner's
+-- functions, which must not run as superuser. SECURITY DEFINER is used, because those functions could undo a SET
+-- ROLE. All reads share one function, run_query, because a session never frees a compiled function's memory.
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -34,8 +34,8 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
 END $$;
 
--- Builds the SQL that selects a range of keys. SQL's (a, b) > (x, y) uses one operator name for all columns. So if
--- a key column has a type from an extension, the range uses only the key's first column.
+-- Builds the SQL that selects a range of keys. If a key column has a type from an extension, the range uses only
+-- the key's first column. The reason is that (a, b) > (x, y) cannot take a different operator for each column.
 CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
 RETURN format('ONLY %s AS t WHERE ', t.name) || (
   SELECT coalesce(string_agg(condition, ' AND '), 'true')
@@ -49,6 +49,7 @@ RETURN format('ONLY %s AS t WHERE ', t.name) || (
 -- Rows without a key are compared by counting them, so all nodes must count the same commits. For each origin node,
 -- `cutoffs` has the last commit time to count, by that node's own clock.
 CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);
+-- Builds the SQL condition that skips rows committed after the times in `cutoffs`, in a table without a key.
 CREATE FUNCTION pg_temp.build_cutoff_condition(t tables) RETURNS text LANGUAGE sql
 RETURN CASE WHEN t.has_key THEN 'true' ELSE (
   SELECT format($$CASE WHEN pg_xact_commit_timestamp(t.xmin) > %L THEN pg_xact_commit_timestamp(t.xmin)
@@ -57,14 +58,14 @@ RETURN CASE WHEN t.has_key THEN 'true' ELSE (
 
 -- Finds the end of the next range of keys to compare. Returns the key that lies `rows` rows after the given key, or
 -- null at the end of the table.
-CREATE FUNCTION pg_temp.find_bound(name text, after text, rows int) RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.find_end_of_key_range(name text, after text, rows int) RETURNS text LANGUAGE sql AS $$
   SELECT key FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
     t.key_text, t.key_list, pg_temp.select_range(t, ARRAY[after]), rows)) $$;
 
--- Divides a range of a table's rows into groups ("buckets"), and returns a checksum for each. OFFSET 0 keeps
--- Postgres from sorting whole rows and hashing them twice. A row's bucket depends only on its key, so that
--- list_hashes finds the row there even after an update.
+-- Divides a range of a table's rows into groups ("buckets"), and returns a checksum for each group. A row's bucket
+-- depends only on its key, so that list_hashes finds the row in the same bucket after an update. OFFSET 0 keeps
+-- Postgres from sorting whole rows and hashing them twice.
 CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum LANGUAGE sql AS $$
   SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT mod(%1$s, %2$s)::text, mod(sum(hash), 9223372036854775807)::bigint
@@ -72,8 +73,9 @@ CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETUR
     CASE WHEN t.has_key THEN 'key_hash' ELSE 'hash' END, buckets, coalesce(t.key_hash, '0'), t.scan_hash,
     pg_temp.select_range(t, bounds), t.is_shared, pg_temp.build_cutoff_condition(t))) AS sums $$;
 
--- Returns the key and hash of each row in the `wanted` buckets, the groups of rows whose checksums differ between
--- nodes. For a table without a key, returns each row hash with the number of rows that have it.
+-- Returns the key and hash of each row in the buckets (groups of rows) that the argument `wanted` lists. Those are
+-- the buckets whose checksums differ between nodes. For a table without a key, returns each row hash with its
+-- count.
 CREATE FUNCTION pg_temp.list_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
@@ -99,10 +101,10 @@ CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS S
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
     pg_temp.match_key(t), pg_temp.build_cutoff_condition(t))) AS versions $$;
 
--- Returns the timestamp of the earliest commit that a snapshot could not see. Spock's own bookkeeping transactions
--- reuse the timestamp of an earlier commit. So a timestamp counts only if the snapshot could not see the first
--- transaction that has it.
-CREATE FUNCTION pg_temp.find_earliest_unseen(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
+-- Returns the timestamp of the earliest commit that a snapshot could not see. Spock's bookkeeping transactions
+-- reuse the timestamp of an earlier commit. So of all transactions with the same timestamp, only the first is
+-- tested.
+CREATE FUNCTION pg_temp.find_earliest_unseen_commit(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT timestamp FROM (
       SELECT generate_series(greatest(pg_snapshot_xmax(snapshot)::text::bigint - 10000, 3),
         pg_snapshot_xmax(pg_current_snapshot())::text::bigint)::text::xid8
@@ -111,7 +113,7 @@ CREATE FUNCTION pg_temp.find_earliest_unseen(snapshot pg_snapshot) RETURNS times
   -- A subtransaction looks visible even if its parent is not, so test only the lowest transaction id.
   HAVING NOT pg_visible_in_snapshot(min(id), snapshot) ORDER BY 1 LIMIT 1 $$;
 
--- A query with which the operator can see the rows that have these keys.
+-- Returns a query with which the operator can see the rows that have these keys.
 CREATE FUNCTION pg_temp.describe_lookup(name text, keys text[]) RETURNS text LANGUAGE sql AS $$
   SELECT format('SELECT * FROM ONLY %s AS t WHERE (%s) IN (%s);', t.name, coalesce(t.key_list, t.hash), (
     SELECT string_agg((SELECT format('(%s)', string_agg(quote_literal(part), ', ')) FROM unnest(key::text[]) AS part), ', ')
@@ -120,7 +122,7 @@ CREATE FUNCTION pg_temp.describe_lookup(name text, keys text[]) RETURNS text LAN
 
 -- Fails if a table has been rewritten since the snapshot was taken. In that snapshot, the table would look empty or
 -- entirely new.
-CREATE FUNCTION pg_temp.require_same_storage(name text) RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.require_not_rewritten(name text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pg_class WHERE oid = name::regclass AND relfilenode = pg_relation_filenode(oid)) THEN
     RAISE 'the table % was rewritten while it was being read', name;

@@ -4,9 +4,9 @@
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- Lists the subtransactions in which Spock has added an incoming amount to a delta-apply column of a newer local
--- row. They need special treatment, because they carry the origin and commit time of that row, instead of those of
--- their parent transaction.
+-- Lists the subtransactions in which Spock has added a replicated amount to a delta-apply column of a newer local
+-- row. Such a subtransaction carries the local row's origin and commit time, and not its parent transaction's. So
+-- the functions below must not take it for a commit of that origin.
 CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
 -- Fills the table `commits` with the transactions that the node `origin` committed between two times. Returns false
@@ -31,18 +31,19 @@ BEGIN
   RETURN false;
 END $$;
 
--- Fills the table `commits` with the transactions that may have been applied twice: those in a range of transaction
--- ids that have the same origin and commit time as an earlier one.
+-- Fills the table `commits` with the transactions that may have been applied twice. Searches a range of transaction
+-- IDs for transactions that repeat the origin and commit time of an earlier transaction.
 CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean LANGUAGE sql AS $$
   INSERT INTO commits SELECT unnest((array_agg(xid ORDER BY id))[2:]), timestamp
   FROM generate_series(first, last) AS id, CAST(id::text::xid8 AS xid) AS xid, pg_xact_commit_timestamp_origin(xid)
   WHERE roident <> 0 GROUP BY roident, timestamp;
   SELECT true $$;
 
--- Copies the WAL records of the transactions in `commits` into `records`, and returns whether all were found. The
--- search starts at the likeliest segment and moves outward. It ends once it has seen a record from before the first
--- transaction, a record of the last transaction, and a commit record for every commit time. Commit records are
--- matched by time instead of by transaction id, because a subtransaction has none of its own.
+-- Copies the WAL records of the transactions in the table `commits` to the table `records`. Returns whether all
+-- were found. The search starts at the likeliest WAL segment, and moves outward until it has seen:
+-- - a record from before the first transaction
+-- - a record of the last transaction
+-- - a commit record for every commit time. (Transaction IDs would not do: a subtransaction has no commit record.)
 CREATE FUNCTION pg_temp.find_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   first_age int := max(age(xid)) FROM commits;
@@ -63,7 +64,7 @@ BEGIN
       kept AS (INSERT INTO records SELECT all_records.*, at FROM all_records JOIN commits USING (xid))
     SELECT has_start OR EXISTS (SELECT FROM all_records WHERE CASE record_type
       WHEN 'RUNNING_XACTS' THEN age(substring(description FROM 'nextXid ([0-9]+)')::xid) >= first_age
-      -- Spock applies an origin's transactions serially, so an older commit of that origin precedes them all.
+      -- Spock applies one origin's transactions in order. So an older commit of that origin marks the start.
       WHEN 'COMMIT' THEN origin <> 0 AND age(xid) > first_age AND (pg_xact_commit_timestamp_origin(xid)).roident = origin
     END), has_end OR EXISTS (SELECT FROM all_records WHERE age(xid) <= last_age) INTO has_start, has_end;
     IF has_start AND has_end AND NOT EXISTS (
@@ -88,9 +89,10 @@ CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
     least(r.end_lsn, page + size) AS high
   GROUP BY length HAVING length > 0 $$;
 
--- Returns what the transactions in `commits` have changed, and when. The `kind` of each row is `written` (a table
--- that they wrote), `deleted` (the on-disk form of a key that they deleted), or `doubt` (a reason why this list may
--- be incomplete).
+-- Returns what the transactions in the table `commits` have changed, and when. Each result row has a `kind`:
+--   written   a table that the transactions have written to
+--   deleted   a key that they have deleted, in its on-disk form
+--   doubt     a reason why this result may be incomplete
 CREATE FUNCTION pg_temp.examine_commits(origin oid)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz)
 LANGUAGE plpgsql AS $$
@@ -103,7 +105,7 @@ BEGIN
       FROM records AS r, string_to_array(substring(block_ref FROM 'rel ([0-9/]+)'), '/') AS place
       WHERE record_type ~ 'INSERT|UPDATE|DELETE' AND xid NOT IN (TABLE merges)
         AND place[2]::oid = (SELECT oid FROM pg_database WHERE datname = current_database())),
-    -- Keep only the deletes that replicate. A node's own commits may include others, such as those in repair mode.
+    -- Keep only the deletes that replicate. Some local deletes do not, such as those in Spock's repair mode.
     deletes AS (
       SELECT t, (r).at, pg_temp.read_old_key(r) AS tuple FROM changes JOIN tables AS t ON id = relation
       WHERE (r).main_data_length > CASE (r).record_type WHEN 'DELETE' THEN 8 ELSE 14 END AND (r).record_type !~ 'INSERT'

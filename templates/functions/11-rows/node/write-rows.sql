@@ -3,8 +3,8 @@
 -- row is null for a delete. A row that has been written since it was read is left alone, whatever its value.
 -- Writes: INSERT, UPDATE and DELETE in the application's tables, and CREATE SCHEMA plan_recovery for the record of them
 
--- Gives the repair's transaction a replication origin, so that Spock does not replicate it. Its commit time is set
--- back to the given time, so that every later change wins a conflict against the repair.
+-- Gives the repair's transaction a replication origin, so that Spock does not replicate the repair. Also backdates
+-- the commit to the argument `at`, so that every later change wins a conflict against the repair.
 CREATE FUNCTION pg_temp.begin_repair(at timestamptz) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_replication_origin_create('plan_recovery') WHERE pg_replication_origin_oid('plan_recovery') IS NULL;
@@ -36,7 +36,7 @@ CREATE FUNCTION pg_temp.list_columns(t tables, sample jsonb, OUT names text, OUT
 
 -- Builds the SQL condition that a row has not changed since it was read: it has the same values and the same xmin.
 -- An undo does not know the xmin, so it checks only the values.
-CREATE FUNCTION pg_temp.match_old_row(t tables) RETURNS text LANGUAGE sql
+CREATE FUNCTION pg_temp.build_unchanged_row_condition(t tables) RETURNS text LANGUAGE sql
 RETURN format('%s AND %s @> s.old_row AND (s.old_xid IS NULL OR t.xmin::text::bigint = s.old_xid)',
   pg_temp.match_key(t), t.whole_json);
 
@@ -49,18 +49,18 @@ CREATE FUNCTION pg_temp.delete_rows(repair text, t tables) RETURNS void LANGUAGE
         SELECT t.ctid AS tid, s.copies, row_number() OVER (PARTITION BY s.key ORDER BY age(t.xmin)) AS number
         FROM ONLY %1$s AS t, pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s
       ) AS rows WHERE number <= copies)) RETURNING %4$s, %3$s, NULL::jsonb $sql$ END,
-    t.name, pg_temp.match_old_row(t), t.whole_json, t.key_text))
+    t.name, pg_temp.build_unchanged_row_condition(t), t.whole_json, t.key_text))
   WHERE EXISTS (SELECT FROM staged WHERE new_row IS NULL) $$;
 
--- Applies a table's planned updates. UPDATE cannot swap the values of a unique column, or set an identity column.
--- If it fails for that reason, the rows are deleted and inserted again, under a table lock, so that no other writer
--- finds them missing. The ORDER BY forces all deletes to finish before the first insert.
+-- Applies a table's planned updates. An UPDATE fails if it swaps the values of a unique column, or sets an identity
+-- column. The rows are then deleted and inserted again. A table lock keeps other writers from finding them missing
+-- meanwhile. The ORDER BY forces all deletes to finish before the first insert.
 CREATE FUNCTION pg_temp.update_rows(repair text, t tables) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   sample jsonb := new_row FROM staged WHERE old_row IS NOT NULL AND new_row IS NOT NULL LIMIT 1;
   changed record := pg_temp.list_columns(t, sample - t.key_names);
   whole record := pg_temp.list_columns(t, (SELECT jsonb_object_agg(name, true) FROM columns WHERE id = t.id));
-  condition text := 's.new_row IS NOT NULL AND ' || pg_temp.match_old_row(t);
+  condition text := 's.new_row IS NOT NULL AND ' || pg_temp.build_unchanged_row_condition(t);
 BEGIN
   IF sample IS NULL THEN RETURN; END IF;
   PERFORM pg_temp.write_as_owner(repair, t, format(
@@ -96,7 +96,7 @@ BEGIN
   END IF;
 END $$;
 
--- Applies the planned changes to one table. No trigger may fire, not even one that fires for Spock, because the
+-- Applies the planned changes to one table. All triggers are disabled, even replica triggers, because the repair
 -- plan already includes what triggers wrote to other tables. Deletes come first, because they may free a unique
 -- value.
 CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$

@@ -1,6 +1,6 @@
-# Restarts this host's Control Plane. It is killed instead of stopped, because during a graceful stop etcd refuses
-# connections for almost as long as Patroni keeps retrying. systemd then starts it again by itself, even if this script
-# is interrupted.
+# Restarts this host's Control Plane by killing it. During a graceful stop, etcd would refuse connections for so long
+# that Patroni would nearly give up. systemd starts a killed service again by itself, even if this script is
+# interrupted.
 restart_own_control_plane() {
   require_healthy_voters
   # Change: systemctl kill --signal=KILL ${SERVICE} (etcd is crash-safe)

@@ -1,10 +1,9 @@
-# A closed node listens on a temporary port, and gets its own port back only when Postgres restarts. The Control Plane
-# skips that restart if it asks Patroni before Patroni has read the new port, and Patroni refuses the restart unless
-# localhost resolves to ::1. In both cases, every later update fails to connect to the node.
+# A closed node listens on a temporary port, and gets its usual port back only when Postgres restarts. That restart can
+# be missed in two ways. The Control Plane skips it if Patroni has not read the new port yet. Patroni refuses it unless
+# localhost resolves to ::1. In both cases, every later database update fails to connect to the node.
 
-# If the update that opens the new nodes to clients has failed, restarts the instances that are still on their temporary
-# port, and repeats the update. An update stops at the first node that it cannot reach, so there may be one attempt for
-# each node.
+# Retries a failed update that was to open new nodes to clients. Before each retry, restarts the instances that are
+# still on their temporary port. An update stops at the first unreachable node, so each node may need its own retry.
 restart_nodes_and_retry_update() {
   local database="$1"
   local node_count attempt
@@ -17,9 +16,9 @@ restart_nodes_and_retry_update() {
   done
 }
 
-# Restarts the instances that need a restart to change their port, or fails. The request goes to Patroni's API, which
-# accepts it from the database's hosts, because the Control Plane's API refuses to restart a failed instance. The
-# function first waits for a pending restart, because Patroni may not have read the new port yet.
+# Restarts the instances that need a restart to change their port, or fails. First waits until Patroni has read the new
+# port. The Control Plane's API refuses to restart a failed instance, so this calls Patroni's API instead. Patroni
+# accepts such requests from the database's hosts.
 restart_closed_instances() {
   local database="$1"
   local instance url
