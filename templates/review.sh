@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # review.sh: verify that this is the reviewed bundle
 #
-# Checks every file against SHA256SUMS, its mode, and that shared functions are identical in all scripts, like
+# Checks each file's checksum and mode, and that shared functions are identical in all scripts. This is the same as
 # `plan verify`. Read-only. Needs bash, awk, find and GNU coreutils, but not root.
 # It prints the digest of SHA256SUMS: compare that with the digest recorded at review.
 # Exit status: 0 verified, 1 mismatch, 2 could not run.
 
-# The trailing comments absorb carriage returns, so that these two lines work in a damaged copy.
+# Each of the next two lines ends with a #, so that it still works if this file has Windows line endings.
 IFS= read -r first_line <"$0"                                                                          #
 [[ "${first_line}" != *$'\r' ]] || { echo 'ERROR: this file has Windows line endings' >&2 && exit 2; } #
 set -euo pipefail
@@ -37,7 +37,7 @@ main() {
   exit "${STATUS}"
 }
 
-# Quotes the path, so that a file name cannot send control sequences to the terminal.
+# Reports a file that differs. The path is quoted, so that a file name cannot send control sequences to the terminal.
 report_mismatch() {
   local path="$1" problem="$2"
   printf 'DIFFERS: %q, %s\n' "${path}" "${problem}"
@@ -87,7 +87,7 @@ check_checksums() {
   if ! changed=$(list_changed_files); then report_mismatch SHA256SUMS "${changed//$'\n'/, }"; fi
 }
 
-# Reports files that are world-writable, setuid or setgid, or have the wrong execute bit. Root runs these scripts.
+# Reports files that are world-writable, setuid or setgid, or have the wrong execute bit, because root runs these files.
 check_modes() {
   local modes mode path expected
   # Skip names with a line break. No bundle has such a file, so check_extra_files has already reported it.
@@ -101,8 +101,8 @@ check_modes() {
   done <<<"${modes}"
 }
 
-# Reviewers read each shared function, and the runtime, once. So every copy must be identical. Only check.sh has a
-# different runtime.
+# Checks that every copy of a shared function is identical, because reviewers read only one copy. The same goes for the
+# runtime, the code at the end of each script. Only check.sh has a different runtime.
 check_shared_functions() {
   local differences name path
   # shellcheck disable=SC2016  # an awk program

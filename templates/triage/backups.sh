@@ -1,7 +1,7 @@
 # The backups that triage.sh offers as restore sources.
 
-# Starts verifying each backup that could be restored: those named by --from and the inventory, the newest local ones,
-# and the snapshots of earlier recoveries. The report waits for the first backup, but not for the others.
+# Starts verifying the backups that could be restored: any that --from or the inventory names, the ten newest local
+# backups, and the snapshots of earlier recoveries. The triage report waits only for the first of these checks.
 start_backup_checks() {
   local listing file count=0
   local -a newest=()
@@ -28,6 +28,7 @@ is_backup_reachable() {
   return 1
 }
 
+# Prints encrypted, archive, saved (an etcd snapshot with a checksum) or raw (a copy of etcd's database file).
 get_backup_kind() {
   local file="$1"
   local format size
@@ -62,7 +63,7 @@ check_backup_file() {
   wait "$!" || status="$?"
   if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_snapshot_checksum "${file}"; then
     echo 'checksum bad'
-  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # an encrypted one may just need another key
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # an encrypted backup may need another key
     echo 'kind broken'
   fi
   if ((status != 0)); then exit "${status}"; fi
@@ -71,7 +72,7 @@ check_backup_file() {
   echo "manifest ${manifest//$'\n'/}"
   if [[ "${kind}" != 'raw' ]]; then echo 'checksum good'; fi
   backup_ca=$(jq -r .ca <<<"${manifest}")
-  if is_certificate certificates/ca.crt; then # a new machine has none
+  if is_certificate certificates/ca.crt; then # a new machine has no CA certificate
     own_ca=$(get_ca_fingerprint certificates/ca.crt)
     if [[ "${own_ca}" != "${backup_ca}" ]]; then
       die 78 "${file} belongs to a cluster with another CA" 'use a backup of this cluster'

@@ -13,7 +13,9 @@ def duration:
   else . / 86400 | round | plural("day") end;
 def epoch: fromdateiso8601? // null;
 def format_time: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
+# Describes how new a host's etcd data is.
 def position: "revision \(.revision)" + if .raftIndex then ", raft index \(.raftIndex)" else "" end;
+# Says where a host's revision was read.
 def origin: {running: "reported by its etcd", copy: "read from a copy"}[.state] // "seen from \(.observer)";
 
 def is_evidence:
@@ -24,7 +26,8 @@ def validate_file:
   if .problem != null or (.evidence | is_evidence) then .
   else {file, problem: "not the output of triage.sh --json (format evidence/1)"} end;
 
-# An observation is what one triage report says about one server: the host that wrote the report, or a peer.
+# An observation is what one triage report says about one server, which may be the report's own host or a peer.
+# This function returns the fields that say which host made an observation, and when.
 def stamp: {observer: .host, time, at: (.time | epoch)};
 def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.host].etcd} + stamp;
 def peer_observations:
@@ -36,8 +39,8 @@ def latest: sort_by(.at, .etcd == "leader") | last;
 def server_ids:
   reduce (.[].hosts | to_entries[] | select(.value.mode == "server") | .key) as $id ([]; . + ([$id] - .));
 
-# Chooses which triage report to trust about a host: the latest from the host itself, or else one from a peer. A
-# revision that --deep has read from a copy of the etcd data stays valid until that data is written again.
+# Chooses which triage report to trust about a host: the host's own latest report, or else a peer's. triage.sh
+# --deep reads the revision from a copy of the etcd data. That revision stays valid until etcd writes again.
 def summarize_host($id; $reports):
   ([$reports[] | own_observation | select(.host == $id)] | sort_by(.at)) as $own
   | ([$reports[] | peer_observations | select(.host == $id)] | sort_by(.at)) as $remote
@@ -60,8 +63,7 @@ def rank_hosts:
 def is_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
 def is_damaged: .checksum == "bad" or .kind == "broken";
 
-# Describes what would be lost by restoring this host's data, or this backup, instead of $best, which has the newest
-# data.
+# Describes what would be lost by restoring the input (a host or a backup) instead of $best, the newest data.
 def loss($best):
   ($best.revision - .revision) as $behind
   | (if .lastWrite and $best.lastWrite then ($best.lastWrite | epoch) - (.lastWrite | epoch) else null end) as $seconds
@@ -73,8 +75,8 @@ def loss($best):
       "same revision, raft index \($best.raftIndex - .raftIndex) lower"
     else "no loss" end;
 
-# Reports an error if the triage reports come from different clusters, because etcd revisions are comparable only within
-# one.
+# Reports an error if the triage reports come from different clusters, because revisions of different etcd
+# clusters cannot be compared.
 def identity_problems($reports; $hosts):
   ([$reports[].cluster] | unique | select(length > 1)
     | "the files come from different clusters (\(comma_list)). Compare the files of one cluster"),
@@ -119,6 +121,7 @@ def unknown_revision_problem($best):
       "\(.host) is up but its revision is unknown. Run triage.sh there, \($alternative)"
     else empty end;
 
+# Returns remarks about hosts that are missing from the ranking, or that tie for first place.
 def host_notes($hosts; $ranking):
   ([$hosts[] | select(.revision == null and (.reachable | not) and (.state | IN("seen", "unknown"))).host]
     | select(length > 0)
@@ -130,6 +133,7 @@ def host_notes($hosts; $ranking):
     | select(length > 1) | "\(comma_list) are tied. Any of them can be the recovery host"),
   ($without | select(length > 0) | "excluded from the comparison: \(comma_list)");
 
+# Returns remarks if the triage reports are old, were made far apart, or come from different inventories.
 def collection_notes($reports):
   ([$reports[].time | epoch] | select(length > 0)
     | (max - min | select(. > 1800)
@@ -138,13 +142,13 @@ def collection_notes($reports):
         | "the newest evidence is \(duration) old. Collect it again if any host has run since")),
   ([$reports[].inventory] | unique | select(length > 1) | "the files come from bundles of different inventories");
 
-# Points out a backup that could not be verified, if it might have the newest data. Such a backup is never recommended.
+# Points out an unverified backup that might have the newest data, because such a backup is never recommended.
 def unverified_backup_note($best):
   select((is_verified or is_damaged | not) and (.revision == null or $best.revision == null or .revision > $best.revision))
   | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "
     + if .kind == "encrypted" then "--identity KEYFILE there" else "--limit 60 there" end;
 
-# Repeats the problems that triage found on the recommended host, except those that every quorum loss causes.
+# Repeats the problems that triage.sh found on the recommended host. Omits those that any loss of quorum causes.
 def local_notes($reports; $host):
   [$reports[] | select(.host == $host)] | max_by(.time) | .findings[]?
   | select(.level == "problem" and (.about | IN("hosts", "controlPlane") | not))

@@ -8,8 +8,8 @@ get_client_urls() {
   done | paste -sd ,
 }
 
-# Prints "DATABASE:NODE held" for each database node on which a recovery blocks promotion. Reads both the files in
-# plan-recovery/holds and etcd, because etcd has the complete list but answers only while it has a leader.
+# Prints "DATABASE:NODE held" for each database node whose promotion is on hold. etcd has the complete list, but answers
+# only while it has a leader. So this also reads the files in plan-recovery/holds.
 collect_blocked_promotions() {
   local endpoints
   list_blocked_promotions | sed 's/$/ held/'

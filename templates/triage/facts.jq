@@ -4,13 +4,16 @@
 def read_probes:
   reduce (inputs | rtrimstr("\r") | capture("^(?<probe>[^:]+):(?<text>.*)")) as $line ({}; .[$line.probe] += [$line.text]);
 def parse_value: . as $text | [fromjson?] | if length == 0 then $text else .[0] end;
+# Returns each "KEY VALUE" line of a probe's output as {key, value}.
 def pairs($probe): .[$probe][]? | capture("^(?<key>[\\w.-]+) (?<value>.+)") | .value |= parse_value;
 def fields($probe): [pairs($probe)] | from_entries;
+# Returns the JSON responses in a probe's output.
 def bodies($probe): .[$probe][]? | select(test("^[\\[{]")) | parse_value;
 def first_match($probe; $pattern): [.[$probe][]? | match($pattern; "i").captures[0].string][0];
 def cluster_id($probe): first_match($probe; "^x-etcd-cluster-id: ([0-9a-f]+)");
 def exit_status($probe): .[$probe + ".status"][0] | if . == null then null else tonumber end;
 def timed_out($probe): exit_status($probe) | IN(null, 28, 124);
+# Removes an object's null fields.
 def known: with_entries(select(.value != null));
 
 def api_state($probe):
@@ -25,9 +28,9 @@ def clock_skew($probe):
   [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
     - (fields($probe).received | numbers) | fabs][0];
 
-# Classifies the etcd member at one address. server_finding in findings.jq says what each state means. A learner keeps
-# reporting a leader that is gone, so a reported leader does not prove quorum. Only a successful health check or API
-# request does.
+# Classifies the etcd member at one address. server_finding in findings.jq says what each state means.
+# Only a successful health check or API request proves quorum. A reported leader does not, because a learner
+# keeps reporting a leader that is gone.
 def member_state($row; $api):
   fields("client.\($row)").port as $client_port | fields("peer.\($row)") as $peer | fields("metrics.\($row)") as $metrics
   | [bodies("client.\($row)") | objects] as [$health, $member_list]
@@ -57,7 +60,7 @@ def member_state($row; $api):
 
 # Classifies the members that respond only on their peer port. Such a member has either restarted without a
 # leader or is stalled. It counts as leaderless only if too few members respond to elect a leader.
-def resolve_peer_only:
+def classify_peer_only_members:
   ([.[] | select(.etcd | IN(null, "silent", "closed") | not).id] | unique) as $responding
   | map(if .etcd != "peer-only" then .
       elif (.voters - $responding | length) * 2 >= (.voters | length) then .etcd = "no-leader"
@@ -69,7 +72,7 @@ def read_hosts:
   | [(.endpoints | keys[]) as $row | (.endpoints[$row] | split(" ")) as [$id, $mode, $service, $address]
       | api_state("api.\($row)") as $api
       | {$row, $id, $mode, $service, $address} + $api + if $mode == "server" then member_state($row; $api) else {} end]
-  | resolve_peer_only | group_by(.id)
+  | classify_peer_only_members | group_by(.id)
   | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters, .members))})
   | sort_by(.row);
 
@@ -103,7 +106,7 @@ def read_checks:
 def read_crashes:
   [keys[] as $name | {$name, error: first_match($name; "(triage[.]sh: line [0-9]+: .*)")} | select(.error)];
 
-# Lists the etcd ports that differ between the inventory and what any member says about itself and its peers.
+# Lists the etcd ports in the inventory that differ from the ports in any server's etcd member list.
 def read_port_conflicts($hosts):
   def port: sub(".*:"; "");
   [(.endpoints[] | split(" ")) as [$id, $mode, $_, $_, $_, $client_url, $peer_url]

@@ -17,7 +17,7 @@ def server_finding($verdict; $old_hosts):
   }[.etcd] as [$level, $state]
   | finding($level; "hosts"; "\(host_label) \($state)" + if .revision then ", at revision \(.revision)" else "" end)
     + if .etcd == "closed" and .api != "409" and .id != $host and $verdict.state == "lost" then
-        {remedy: "if a recovery has begun there (bash recover.sh --status), continue that. Otherwise, if its data is intact, start it before you decide to recover"} else {} end;
+        {remedy: "if a recovery has begun there (bash recover.sh --status), continue that recovery. Otherwise, if its data is intact, start it before you decide to recover"} else {} end;
 
 # A client host has no etcd member, so only its API shows whether its Control Plane runs. That API needs quorum.
 def client_finding($verdict):
@@ -55,6 +55,7 @@ def port_finding:
   | finding("problem"; "hosts"; "the etcd \(.kind) port of \(.id) is \($actual), but \(.planned) in the inventory")
     + {expected: .planned, found: $actual, remedy: "correct the inventory and recompile"};
 
+# Reports a database node whose promotion is on hold.
 def hold_finding:
   finding("problem"; "holds"; "a recovery keeps database node \(.) read-only: none of its instances is promoted")
   + {remedy: "start the hosts of its instances, then run on the recovery host: bash recover.sh"};
@@ -111,7 +112,7 @@ def check_finding:
   | if .status == 0 then finding("ok"; $about; .claim)
     elif $about == "registry" then
       finding("note"; $about; "if the image registry does not answer, each start of Postgres here may wait 30 s")
-      + {remedy: "in that case, point its name at 127.0.0.1 in /etc/hosts: see no-registry.md"}
+      + {remedy: "in that case, point the name of the registry at 127.0.0.1 in /etc/hosts: see no-registry.md"}
     elif .status == 78 then finding("problem"; $about; .error) + {remedy: .fix}
     elif .status == null then finding("unknown"; $about; "timed out verifying that \(.claim)") + {remedy: "add --limit 60"}
     else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
@@ -121,8 +122,8 @@ def crash_finding:
   finding("unknown"; .name | split(".")[0]; "the \(.name) check crashed: \(.error)")
   + {remedy: "this says nothing about the cluster. Report it as a bug in plan"};
 
-# Omits the backup checks that never started. Backups are verified one at a time, so of the checks that timed
-# out, only the first was running.
+# Omits the backup checks that never started. Backups are verified one at a time, so if several checks have
+# timed out, only the first of them was really running.
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
 

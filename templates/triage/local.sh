@@ -28,6 +28,7 @@ collect_service_state() {
   printf 'evidence {"controlPlane": {"%s": "%s"}}\n' "${field}" "${state/stopped/gone}"
 }
 
+# Prints whether each given program, and each etcd tool that this host needs, is ok, missing or unusable.
 collect_tools() {
   local name
   local -a etcd_tools=('etcdctl')
@@ -56,7 +57,7 @@ check_certificates() {
   require_address_in_certificate certificates
 }
 
-# Describes the local etcd data from file metadata only, because a running etcd has its database file locked.
+# Describes the local etcd data from file metadata only, because a running etcd keeps its database file locked.
 collect_data_files() {
   local database='etcd/member/snap/db' lock_status=0
   local -a logs=(etcd/member/wal/*.wal) raft_snapshots=(etcd/member/snap/*.snap)
@@ -69,7 +70,7 @@ collect_data_files() {
   if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
   date -u -r "${database}" '+lastWrite %FT%TZ'
   describe_file 'databaseBytes %s' "${database}"
-  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # the name has the file's first raft index
+  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # a WAL file's name ends with its first raft index
     echo "logFiles ${#logs[@]}"
     echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
   fi
@@ -121,7 +122,7 @@ check_stopped_member() {
   etcd --name "${HOST}" --data-dir "${COPY_DIR}/etcd" --force-new-cluster --listen-client-urls "${client_url}" \
     --advertise-client-urls "${client_url}" --listen-peer-urls "${peer_url}" >"${COPY_DIR}/log" 2>&1 &
   etcd_pid="$!"
-  disown "${etcd_pid}" # or bash would report it if it is killed, which looks like a crash of this script
+  disown "${etcd_pid}" # otherwise bash reports the killed etcd, which looks like a crash of this script
   until http_request 5 "${client_url}/metrics" | filter_metrics | grep -E '^(revision|keys|memberId) '; do
     if [[ ! -d "/proc/${etcd_pid}" ]]; then
       failure=$(get_etcd_failure "${COPY_DIR}/log")

@@ -9,15 +9,15 @@ start_network_probes() {
       start_probe "metrics.${row}" collect_metrics "${client_url}"
       start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
     elif ((row >= 100)); then
-      continue # client hosts do not count towards quorum, and too many probes would starve the others
+      continue # client hosts do not count towards quorum, and too many probes would slow down those of the servers
     fi
     start_probe "api.${row}" collect_api_status "${api_url}"
   done
 }
 
 # Prints the state of the port, and ends the probe unless the port is open. A closed port proves that the machine is up.
-# The last `port` line counts, so a fallback is printed first in case the probe is killed while it waits: `unreachable`,
-# or `null` (unknown) if the delay might come from a DNS lookup.
+# The probe may be killed while it waits, so a fallback state is printed first, and the real state later overrides it.
+# The fallback is `unreachable`. For a host name it is `null` (unknown), because the delay might come from DNS.
 require_open_port() {
   local url="$1" authority="${1#*://}"
   local port
@@ -42,7 +42,7 @@ collect_health() {
   require_open_port "${url}"
   etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
   date '+%nreceived %s'
-  # The header of this response has the raft term. It needs neither a leader nor a login.
+  # Request the member list to get the raft term from its header. This request needs neither a leader nor a login.
   etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
 }
 

@@ -1,7 +1,7 @@
 # The checks of triage.sh that depend on the orchestrator. A bundle includes only those that its cluster needs.
 
-# Checks that the Swarm works on this machine, and otherwise says whether phase 1 can force a new Swarm cluster. That
-# requires that this machine is still a manager, that the Swarm is not locked, and that the manager is running.
+# Checks that the Swarm works on this machine. If not, says whether phase 1 can force a new Swarm cluster here. Phase 1
+# needs a running Swarm manager on this machine, and an unlocked Swarm.
 check_swarm() {
   local state docker_root complaint is_expired='no'
   local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
@@ -13,7 +13,7 @@ check_swarm() {
     die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
   fi
 
-  # Print the node's address for swarm.jq, which suggests running --force-new-cluster by hand if etcd still has quorum.
+  # Print this Swarm node's address. swarm.jq needs it for the --force-new-cluster command that it may suggest.
   get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
   docker_root=$(get_docker_info .DockerRootDir)
   if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then is_expired='yes'; fi
@@ -83,6 +83,7 @@ has_expired() {
   ((expiry < now))
 }
 
+# Prints each Swarm service with its number of running and desired tasks.
 collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
 
 has_start_guard_drop_in() {

@@ -1,5 +1,6 @@
-# Runs the probes of triage.sh in parallel. Each network request has a short limit of its own, so the overall
-# limit can be generous: it only ends local checks that hang.
+# Runs the probes of triage.sh in parallel. A probe is a command that collects one kind of fact. Each network request
+# has a short time limit of its own. The overall time limit can be generous, because it only ends local checks that
+# hang.
 
 # Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
 # times out has no status, but what it printed until then still counts.
@@ -13,12 +14,12 @@ start_probe() {
   AWAITED_PROBES+=("$!")
 }
 
-# Marks the probe that was started last as optional. It may run for LIMIT seconds, and after that only as long as a
-# required probe is still running.
+# Marks the most recently started probe as optional. After LIMIT seconds, triage.sh stops waiting for optional probes,
+# and ends them as soon as the required probes have finished.
 make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
-# Runs a check in the background, for one line of the triage report. If the check succeeds, that line is `claim`, such
-# as "the backup is intact". Otherwise it is the check's error.
+# Runs a check in the background, for one line of the triage report. If the check succeeds, that line is the argument
+# `claim`, such as "the backup is intact". Otherwise the line is the check's error.
 start_check() {
   local name="$1" claim="$2"
   printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
@@ -32,7 +33,7 @@ wait_for_probes() {
     if ((SECONDS - started > LIMIT)) && ! has_required_probe_running "${running}"; then break; fi
     sleep 0.1
   done
-  disown -a # or bash would report each killed job
+  disown -a # otherwise bash would report each killed job
   kill_descendants "$$"
 }
 
@@ -45,8 +46,8 @@ has_required_probe_running() {
   return 1
 }
 
-# Kills all descendants of a process. Each one is suspended before its children are killed, so that it cannot report the
-# death of a child as the result of a probe.
+# Kills all descendants of a process. Each process is suspended before its children are killed. Otherwise it could
+# report the death of a child as the result of a probe.
 kill_descendants() {
   local parent="$1"
   local child children=''

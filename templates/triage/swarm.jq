@@ -1,8 +1,8 @@
 # The name of the probe whose output describes the orchestrator.
 def orchestrator_probe: "swarm";
 
-# Replaces the advice for a Swarm that has lost quorum while etcd has kept it. Phase 1 would normally force a new Swarm
-# cluster, but it refuses to run while etcd has quorum.
+# Changes a finding's advice if the Swarm has lost quorum but etcd has not. The usual advice is to let phase 1
+# force a new Swarm cluster, but phase 1 refuses to run while etcd has quorum.
 def with_orchestrator_advice($facts; $verdict):
   if .about != "swarm" or $verdict.state != "kept" then .
   elif $facts.orchestrator_state.can_force_new_cluster then
@@ -14,6 +14,6 @@ def with_orchestrator_advice($facts; $verdict):
       + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
   else . end;
 
-# Prints advice for a host whose Control Plane is down. The Swarm task error names a missing image, mount or
-# node.
+# Returns advice for a host whose Control Plane is down. The suggested command shows the Swarm task's error,
+# such as a missing image, mount or Swarm node.
 def service_advice: "to see why, run on a Swarm manager: docker service ps --no-trunc \(.service)";

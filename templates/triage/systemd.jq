@@ -1,3 +1,4 @@
+# The name of the probe whose output describes the orchestrator.
 def orchestrator_probe: "systemd";
 
 # Leaves the finding unchanged, because systemd has no quorum of its own to lose.

@@ -1,10 +1,11 @@
 # Decides whether quorum is lost, with the same rule as phase 1 (quorum-rule.jq), and puts the verdict into words.
 
+# Lists the servers whose etcd is in one of the given states.
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
 
-# Converts the probe results into the list of servers that quorum-rule.jq takes. A learner that responds counts as
-# merely running even if it reports a leader, because a learner keeps reporting a leader that is gone.
+# Converts the probe results into the list of servers that quorum-rule.jq takes. A learner's state is "running"
+# even if it reports a leader, because a learner keeps reporting a leader that is gone.
 def server_states:
   (.data.state | IN("stopped", "copy")) as $has_data
   | [.hosts[].voters[]?] as $voters
@@ -24,16 +25,16 @@ def voter_lists:
   else server_states | reported_voter_lists end;
 def unknown_voters: server_states | list_unknown_voters;
 
-# True if the local etcd does not respond but may be running. If the inventory has the wrong ports, a healthy
-# cluster does not respond either, which must not be mistaken for quorum loss.
+# True if the local etcd does not respond but may be running. Wrong ports in the inventory would make a healthy
+# cluster look unreachable, and that must not be mistaken for quorum loss.
 def may_run_on_other_ports:
   (.own.etcd | IN("silent", "closed")) and .own.api != "409"
   and (.service_state == "running" or .is_misconfigured or .data.inUse != false
     or (.service_state == null and .data.state == "absent"));
 
-# Lists each server that has a leader, with the servers that have a leader outside its cluster as `outsiders`. Only
-# servers with a known cluster ID count, because a former server that is now a client host also has a working API. A
-# member that is just joining has no name yet, so a list with such a member proves nothing.
+# Lists the servers that have an etcd leader. Each gets `outsiders`: the listed servers of another cluster.
+# A server needs a known cluster ID, because a former server that is now a client host also has a working API.
+# A member list is ignored if a member has no name. That member is just joining, and could be any server.
 def serving_members:
   [.hosts[] | select(.etcd == "leader" and .clusterId)
     | {id, state: "serving", clusterId, voters, members: [.members[].name]}
@@ -47,7 +48,7 @@ def old_cluster_hosts:
   | [$serving[] | . as $own | select(any($serving[]; IN($own.id; .outsiders[]) and (.id | IN($own.voters[]?)))).id]
   | if length == ($serving | length) then [] else . end;
 
-def verdict_with_leader:
+def describe_cluster_that_has_leader:
   (serving_members | group_by(.outsiders) | map(map(.id) | join(", ")) | sort) as $clusters
   | (voter_lists[0] | length) as $voters
   | if any(serving_members[]; .outsiders != []) then
@@ -62,7 +63,7 @@ def verdict_with_leader:
     else ["unclear", "There is a leader, but the cluster has only \($voters) of \(servers | length) voting members, so a "
       + "recovery may be in progress. Run bash recover.sh --status."] end;
 
-def verdict_without_leader($quorum):
+def describe_leaderless_cluster($quorum):
   if ($is_root or $has_certificates) | not then
     ["unclear", "Quorum state unknown: only root can read the etcd certificates. Run triage.sh as root."]
   elif unknown_voters != [] then
@@ -83,5 +84,6 @@ def verdict_without_leader($quorum):
 
 def verdict:
   (server_states | assess_quorum) as $quorum
-  | (if $quorum.verdict == "kept" then verdict_with_leader else verdict_without_leader($quorum) end) as [$state, $words]
+  | (if $quorum.verdict == "kept" then describe_cluster_that_has_leader
+    else describe_leaderless_cluster($quorum) end) as [$state, $words]
   | voter_lists[0] | {$state, $words, servers: length, quorum: quorum_size};
