@@ -64,7 +64,7 @@ const harmless = [
   /^(load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
   /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|save_placement_of_removed_hosts|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_state|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|create_from_repository): > \$\{directory\}\/[\w${}]+\.json$/u,
+  /^(edit_removal_state|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup|try_restore_from_each_repository|start_database_restore): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|metadata|request|plan|verdict|pid|client)_file\}$/u,

@@ -161,7 +161,7 @@ test.for([
   ['failed to read intro: read /dev/stdin: connection reset by peer', 'unread'],
 ] as const)('a file whose header gives age the error "%s" is %s', async ([error, answer]) => {
   const { call } = await startHost();
-  const outcome = `has_decoder_expected_outcome 1 'age: error: failed to read header: ${error}'`;
+  const outcome = `is_decoder_result_conclusive 1 'age: error: failed to read header: ${error}'`;
   expectExit(await call('check', `${outcome} && echo damaged || echo unread`), 0, answer);
 });
 

@@ -90,7 +90,7 @@ put_behind_nat() {
   assert_refuses 78 'has an address that matches no host'
   assert_fix '(NAT): echo ADDRESS | tee -a /etc/plan-nat-addresses'
   refused_with 78 'the former address of host-1' "${prepare}" --address 10.0.0.5 "${fenced[@]}"
-  assert_fix 'first check that it is another machine. If a router translates 192.168.104.1 to this machine'
+  assert_fix 'first check that this address belongs to another machine. If a router translates 192.168.104.1 to this machine'
 
   printf '# elastic\n192.168.104.1' >"${WORLD}/disk/host-1/etc/plan-nat-addresses"
   fault '*192.168.104.1 3000' hang

@@ -9,7 +9,7 @@ drop_session_during() {
   result="${BATS_TEST_TMPDIR}/result"
   write_script "trap '' HUP PIPE
     SCRATCH='${BATS_TEST_TMPDIR}'
-    find_terminal_relay
+    find_sudo_process
     start_heartbeat
     trap 'echo \"\$?\" >${result}; stop_heartbeat' EXIT
     trap 'exit 143' TERM

@@ -150,7 +150,7 @@ get_report_field() { sed -n "s/^$1: *//p" "$(here plan-recovery/rehearsal-report
   echo '{"docker_swarm": {"manifest_path": "/etc/cp/versions.json", "image_repository_host": "hub:5000"}}' \
     >"${WORLD}/disk/host-1/root/config.json"
   run_function "${rehearse}" "get_latest_container() { echo '${container}'; }; mkdir -p '/${data}/plan-recovery'
-    cd '/${data}'; load_docker_info; report_images_to_keep"
+    cd '/${data}'; load_docker_info; report_images_for_new_machine"
   assert_ended 0
   assert_line --regexp 'needs these images .* hub:5000/pg:own pgedge-postgres:18.4$'
   assert_line --partial 'also needs a copy of /root/versions.json'

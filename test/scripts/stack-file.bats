@@ -50,7 +50,7 @@ report_deploy() {
   report_deploy cp:v1
   assert_line --regexp "image on host-2 .* Run there: docker tag ${running} cp:v1$"
   report_deploy "cp:\${VERSION}"
-  assert_line --partial 'with the variables that the file uses exported: docker stack deploy'
+  assert_line --partial 'after exporting the variables that the file uses: docker stack deploy'
   refute_output --partial 'before the next deploy'
   run_function "${verify}" 'report_deploy_command /root/missing.yaml'
   assert_line --partial 'Run on a Swarm manager: docker stack deploy --resolve-image never --compose-file YOUR_STACK_FILE'

@@ -4,7 +4,7 @@ initialize_from_bundle() {
   parse_options "$@"
   printf -v command_line ' %q' "$0" "$@"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
-  find_terminal_relay
+  find_sudo_process
   require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
@@ -15,7 +15,7 @@ initialize_from_bundle() {
   require_commands jq curl ip
   HOST="${OPTIONS[--host]:-}"
   load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
   identify_local_host
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }

@@ -26,7 +26,7 @@ require_credentials() {
 
 # Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
 # require_credentials, this does not validate them, because check.sh or the previous phase has just done so.
-require_login() {
+require_etcd_login() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'

@@ -23,7 +23,7 @@ select_local_host() {
 find_local_host() (
   require_commands getent ip
   load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
   identify_local_host
   echo "${HOST}"
 )

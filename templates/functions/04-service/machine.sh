@@ -38,7 +38,7 @@ record_machine_id() {
 }
 
 # Exits unless --address names an address of this machine, and comes with --host.
-require_own_address() {
+require_valid_address_option() {
   local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
   if ! is_own_address "${address}"; then

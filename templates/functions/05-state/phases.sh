@@ -20,7 +20,7 @@ continue_current_recovery() {
 }
 
 # Saves what phases 2 to 4 check later: the restore plan's checksum, the uptime, and the original data's digest.
-record_applied_plan() {
+save_phase_1_checkpoint() {
   local original digest uptime
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")

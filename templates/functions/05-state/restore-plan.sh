@@ -55,7 +55,7 @@ require_unexpired_plan() {
 }
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-read_stored_plan() {
+get_restore_plan_field() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
@@ -65,7 +65,7 @@ read_stored_plan() {
 # had no restore plan, and recorded that fact in the marker file `current`.
 is_restored_data_current() {
   local rule
-  rule=$(read_stored_plan .promotion.rule) || abort
+  rule=$(get_restore_plan_field .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
 }
 

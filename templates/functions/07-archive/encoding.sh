@@ -68,7 +68,7 @@ decode_backup() {
 
 # Succeeds if the result of age or a decompressor says something about the backup: it is intact, it is damaged, or the
 # key is wrong. Fails for an unrelated error, such as a lack of memory.
-has_decoder_expected_outcome() {
+is_decoder_result_conclusive() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
@@ -89,7 +89,7 @@ is_backup_decodable() {
   read -ra decoders <"${directory}/decoders"
   for ((count = 1; count <= ${#decoders[@]}; count++)); do
     error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    has_decoder_expected_outcome "${status}" "${error}" \
+    is_decoder_result_conclusive "${status}" "${error}" \
       || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
     if ((status != 0)); then return 1; fi
   done
@@ -116,7 +116,7 @@ read_archive_head() {
     size=$(get_file_size "${directory}/head.tar")
     # After 16 MiB, head closes the pipe, which makes the decoding program fail. So ignore an error at that size.
     if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
-    has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
+    is_decoder_result_conclusive "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
     if [[ "${format}" != 'age' ]] || ((size > 0)); then
       reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
     fi

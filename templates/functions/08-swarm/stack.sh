@@ -146,7 +146,7 @@ assess_stack_file() {
 }
 
 # Succeeds if the stack file needs corrections, and STACK_PATH.corrected does not have them yet.
-is_stack_file_update_unsaved() {
+must_write_corrected_stack() {
   local file="${STACK_PATH}.corrected"
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
 }
@@ -187,7 +187,7 @@ report_deploy_command() {
   local command place="on ${HOST}"
   if [[ -f "${file}" ]]; then
     report_image_changes "${file}"
-    if has_stack_variables "${file}"; then place+=', with the variables that the file uses exported'; fi
+    if has_stack_variables "${file}"; then place+=', after exporting the variables that the file uses'; fi
   else
     file='YOUR_STACK_FILE' place='on a Swarm manager'
   fi

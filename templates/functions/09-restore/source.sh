@@ -171,7 +171,7 @@ require_usable_restore_source() {
       warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
     fi
   elif [[ "${SOURCE}" == 'local' ]]; then
-    require_local_data
+    require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
     # The revision to restore may still be unknown. Phase 1 then compares it with the other servers and the backups,
     # before anything is stopped.
@@ -233,7 +233,7 @@ require_backup_voters_fenced() {
 }
 
 # Exits unless this host's etcd data is complete and belongs to this cluster, and there is room to restore it.
-require_local_data() {
+require_usable_local_etcd_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt)

@@ -45,7 +45,7 @@ set_old_instances_aside() {
   local directories
   directories=$(list_instance_directories)
   set_instances_aside "${directories}"
-  stop_old_services
+  stop_old_supporting_services
 }
 
 # Stops the instances in the given directories, and moves each directory into a hidden folder next to it. Databases

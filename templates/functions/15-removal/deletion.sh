@@ -37,7 +37,7 @@ require_consent_to_delete() {
     elif has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
       if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
-        require_restorable_spec "${database}"
+        require_spec_without_locale "${database}"
         require_reachable_repository "${database}"
       fi
     elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
@@ -62,7 +62,7 @@ has_locale() {
 
 # Exits if the database's spec has a locale. Control Plane 1.0 introduced that field, but rejects it in a restore.
 # Simply omitting the locale would be unsafe: nodes copied later could get a different collation from the restored node.
-require_restorable_spec() {
+require_spec_without_locale() {
   local database="$1"
   if has_locale "${database}"; then
     die 78 "database ${database} has a locale, which the Control Plane does not accept in a restore" \

@@ -226,7 +226,7 @@ wait_for_primaries() {
 # Exits unless the database updates that removing the host would trigger can succeed.
 # Since Control Plane 1.0, removing a host updates every database that is available, degraded or failed. The removal
 # would therefore hang if any of those databases had a host that is down.
-require_removable_host() {
+require_host_removal_can_finish() {
   local lost_hosts="$1"
   local updates_databases database directory
   updates_databases=$(get_version_feature_flag updates-databases-on-host-removal) || return
@@ -384,7 +384,7 @@ remove_host_from_cluster() {
   if [[ "${state}" != 'absent' ]]; then
     # If these checks fail, exit with 75 (try again). Their usual status 78 (refused, nothing changed) would be wrong,
     # because earlier steps have already made changes.
-    (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_with_retry_status "$?"
+    (require_hosts_still_down "${host}" && require_host_removal_can_finish "${host}") || exit_with_retry_status "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
     record_replacement_needs_timers "${host}"

@@ -27,7 +27,7 @@ def not_inspected_rules:
   rule("elsewhere"; "unknown"; .blocker == "elsewhere";
     "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
   rule("unreadable"; "unknown"; .blocker == "unreadable";
-    "could not read it from the API"; "check the Control Plane log"),
+    "could not read the database from the API"; "check the Control Plane log"),
   rule("inspection-failed"; "unknown"; .blocker == "failed";
     "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
   rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
@@ -123,7 +123,7 @@ def subscription_rules($db; $provider):
       "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
     rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
       "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
-      "to discard it and have its rows compared, "
+      "to discard that transaction and have its rows compared, "
       + run_on($to; "\(set("spock.exception_behaviour"; "transdiscard")) \($enable)")) + {is_final: true},
     rule("disabled"; "broken"; $is_enabled == false; "\($it) is disabled"; run_on($to; $enable)),
     rule("subscriber-ahead"; "broken"; .progress[$from].lsn > $provider.sync_event;
@@ -138,7 +138,7 @@ def subscription_rules($db; $provider):
       + {is_final: true, note: "\($to) may be missing rows of \($from), because its subscription had no slot"},
     ($provider.readiness.awaited_slots | rule("standby-slot"; "broken"; $is_behind and .;
       "\($it) waits for the standby of slot \(.absent), which \(.setting) names on \($from)";
-      "bring that standby back. To go on without it until you reset the setting, "
+      "bring that standby back. To go on without that standby until you reset the setting, "
       + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
     rule("dead-connection"; "broken";
       $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
@@ -240,7 +240,7 @@ def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
 
 # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
 def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
-  rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
+  rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
 # A schema migration may still be replicating, so a difference is checked a second time before it is reported.

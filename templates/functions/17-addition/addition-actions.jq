@@ -56,7 +56,7 @@ def describe_preparations($copies):
       + "generated columns of \(map(.source) | unique_names | names) during the copy"),
     if needs_forced_update then
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
-    else "Flags Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
+    else "Flags Patroni's configuration as outdated in etcd, bypassing the API. Falls back on force_update" end];
 
 # Plans the update that removes instances from the database, so that they can be rebuilt.
 def removal: {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,

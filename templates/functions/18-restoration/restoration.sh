@@ -161,7 +161,7 @@ try_restore_from_each_repository() {
       warn "the restore of ${database} failed: ${RESTORE_FAILURE}"
       info "${description}"
     fi
-    task=$(create_from_repository "${database}" "${revised}")
+    task=$(start_database_restore "${database}" "${revised}")
     wait_for_restore "${database}" "${task}"
     if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
   done
@@ -244,7 +244,7 @@ find_restore_task_to_resume() {
 # Starts restoring a database from a backup repository, and prints the task's ID. If an earlier attempt has left the
 # database in the state `failed`, deletes it first. Exits if it exists in any other state, as somebody may have repaired
 # it.
-create_from_repository() {
+start_database_restore() {
   local database="$1" revised="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local state order closed

@@ -172,7 +172,7 @@ verify_backup_decryption_key() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
   local error status=0
   error=$(decode_backup 'age' <"${encrypted}" 2>&1 >/dev/null) || status=$?
-  has_decoder_expected_outcome "${status}" "${error}" || report_program_failure 'age' "${status}" "${error}"
+  is_decoder_result_conclusive "${status}" "${error}" || report_program_failure 'age' "${status}" "${error}"
   if ((status != 0)); then
     die 78 "the key in ${OPTIONS[--identity]} does not decrypt ${encrypted}" \
       'find the key that matches before.recipients, or add the public key for this private key to before.recipients and compile again'

@@ -31,7 +31,7 @@ repeat_backup() {
   fi
 }
 
-wait_for_metadata_recording() { wait "${METADATA_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
+wait_until_metadata_is_saved() { wait "${METADATA_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
 
 # Saves the replication sets and sequences of the databases to etcd. The order is random, so that every database gets
 # its turn even if one backup does not have time for all of them.

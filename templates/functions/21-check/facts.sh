@@ -101,7 +101,7 @@ describe_backup() {
 describe_earlier_attempt() {
   local plan source='' revision='' current='' markers=''
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
-  plan=$(read_stored_plan '{promotion, steps}')
+  plan=$(get_restore_plan_field '{promotion, steps}')
   if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
   if has_marker_file current; then current=$(<"${RUN_DIR}/current"); fi
   if has_marker_file hold-promotions; then markers+=' hold-promotions'; fi

@@ -13,7 +13,7 @@ describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("
 
 # Explains why the restore plan holds every database node with replicas, if that could surprise the operator. There are
 # two such cases: --no-partition was given but has no effect, or the script could not ask about a network partition.
-report_reason_to_hold() {
+explain_why_nodes_are_held() {
   local file="$1"
   local reason
   local -A explanation=(

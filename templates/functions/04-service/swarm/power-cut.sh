@@ -1,7 +1,7 @@
 # Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
 # the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
 # directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
-require_working_disk_and_clock() {
+require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then

@@ -27,4 +27,4 @@ probe_instance_container() {
 remove_old_instance_unit() { :; }
 
 # Nothing to do on Swarm: this host's PostgREST, MCP and RAG services were deleted when the host was removed.
-stop_old_services() { :; }
+stop_old_supporting_services() { :; }

@@ -28,7 +28,7 @@ remove_old_instance_unit() {
 # Disables the units of PostgREST, MCP and RAG servers, which would otherwise start at every boot with an outdated list
 # of nodes. Only units that the Control Plane has created are touched. The Control Plane enables them again when the
 # host gets its services back.
-stop_old_services() {
+stop_old_supporting_services() {
   local unit_file
   for unit_file in /etc/systemd/system/{postgrest,mcp,rag}-*.service; do
     if [[ ! -f "${unit_file}" ]] || ! has_match 'ServiceInstanceID=' -- "${unit_file}"; then continue; fi

@@ -1,7 +1,7 @@
 # Prepares a Swarm for a quick recovery without a registry. Backups contain no images, so the operator has to keep them.
 
 # Records and prints the images that a new machine needs. Does nothing on a worker, which cannot list the services.
-report_images_to_keep() {
+report_images_for_new_machine() {
   local container own images manifests
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then return 0; fi
   container=$(get_latest_container)
