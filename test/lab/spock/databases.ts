@@ -44,7 +44,8 @@ export async function createEmptyDatabase(cluster: Cluster, database: Database):
       { username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] },
       { username: applicationUser, password, attributes: ['LOGIN'] },
     ],
-    postgresql_conf: { shared_buffers: '32MB' },
+    // The rehearsal asks for the second setting. Without it, recent releases of Spock leave a database AT RISK.
+    postgresql_conf: { shared_buffers: '32MB', 'spock.failover_slots_database': name },
     nodes,
     ...database.spec,
   };

@@ -31,7 +31,7 @@ export async function createDatabase(
     database_users: [
       { username: 'admin', password, db_owner: true, attributes: ['LOGIN', 'SUPERUSER'] },
     ],
-    postgresql_conf: { shared_buffers: '32MB' },
+    postgresql_conf: { shared_buffers: '32MB', 'spock.failover_slots_database': 'shop' },
     nodes,
   };
   await mustAnswer(cluster, first, 'POST', '/v1/databases', [200], { id: 'shop', spec });
