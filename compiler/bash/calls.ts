@@ -2,16 +2,17 @@
 
 import { type Outline, parseOutline } from './syntax.ts';
 
-/** A simple command. Its words keep their quotes. An output redirection is the command `> TARGET`. */
+/** One command in a script. Its words keep their quotes. An output redirection is listed as the command `> TARGET`. */
 interface Call {
   readonly words: readonly string[];
-  /** Where it starts in the source. */
+  /** The position in the source at which the command starts. */
   readonly offset: number;
 }
 
-/** The calls by function name, including conditional ones. Those outside any function have the name ''. */
+/** Maps each function's name to its commands, including conditional ones. Top-level commands have the key ''. */
 export type Calls = ReadonlyMap<string, readonly Call[]>;
 
+/** Parses a bash script, and returns the commands that each of its functions contains. */
 export function readCalls(source: string): Calls {
   const calls = new Map<string, Call[]>([['', []]]);
   const visit = (node: Outline, caller: string) => {

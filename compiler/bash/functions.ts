@@ -2,11 +2,11 @@
 
 import { flatten, type Outline, once, parseOutline } from './syntax.ts';
 
-/** What a piece of bash depends on. */
+/** The functions and variables that a piece of bash may use. */
 export interface References {
-  /** The words that may name a function: unquoted command names and arguments. Also the `SQL_` variables it uses. */
+  /** The unquoted words, any of which may name a function, and the names of the `SQL_` variables that are used. */
   readonly words: ReadonlySet<string>;
-  /** Upper-case variables. */
+  /** The names of the upper-case variables that are used. */
   readonly variables: ReadonlySet<string>;
 }
 
@@ -14,12 +14,12 @@ export interface BashFunction extends References {
   readonly name: string;
   /** The definition, with the comment above it. */
   readonly text: string;
-  /** Where `text` starts in the source. */
+  /** The line of the source on which `text` starts. */
   readonly line: number;
   readonly outline: Outline;
 }
 
-/** The first line of a variable that library.ts makes of an SQL file. The text ends with the line `SQL`. */
+/** Matches the start of a bash variable that library.ts generates from an SQL file. The line `SQL` ends its value. */
 const sqlDefinition = /^IFS= read -rd '' (SQL_\w+) <<'SQL'/u;
 
 /** Caches the outline (the simplified syntax tree) of each function by its text. Most functions are in many scripts. */
@@ -34,7 +34,10 @@ export function getOutline(code: string): readonly Outline[] {
   return known === undefined ? parseOutline(code) : [known];
 }
 
-/** The top-level functions of a bash file, in order. An `SQL_` variable is linked like a function, and counts as one. */
+/**
+ * Returns the top-level functions of a bash file, in order. An `SQL_` variable counts as a function here, because it
+ * too is copied only into the scripts that use it.
+ */
 export function parseFunctions(source: string): readonly BashFunction[] {
   const lines = source.split('\n');
   return parseOutline(source).flatMap((outline) => {
@@ -64,11 +67,15 @@ export function parseFunctions(source: string): readonly BashFunction[] {
   });
 }
 
+/** Returns the functions and variables that a piece of bash may use. */
 export function findReferences(source: string): References {
   return collectReferences(parseOutline(source), source);
 }
 
-/** The names of the definitions to which a word may refer: the word itself, or the `SQL_` variables in it. */
+/**
+ * Returns the names to which a bash word may refer. A plain word may name a function, and any other word may contain
+ * `SQL_` variables.
+ */
 export function listNames(word: string): readonly string[] {
   return /^\w+$/u.test(word) ? [word] : (word.match(/(?<=\$\{)SQL_\w+/gu) ?? []);
 }
@@ -86,7 +93,7 @@ function collectReferences(outline: readonly Outline[], code: string): Reference
   };
 }
 
-/** Returns the library functions that these words name, and all that those functions call, in library order. */
+/** Returns the library functions that `words` names, and every function that they call, in the library's order. */
 export function selectFunctions(
   library: readonly BashFunction[],
   words: Iterable<string>,

@@ -1,4 +1,4 @@
-// Parses bash into an outline: a simplified syntax tree that the compiler and the tests analyze. No other module parses
+// Parses bash into an outline: a simplified syntax tree that the compiler and the tests analyze. No other file parses
 // bash.
 
 import {
@@ -12,7 +12,7 @@ import {
 import { memoizeLast } from '../text/memoize.ts';
 
 export interface Comment {
-  /** Without the leading `# `. */
+  /** The comment's text, without the leading `# `. */
   readonly text: string;
   readonly line: number;
 }
@@ -42,10 +42,13 @@ export type Outline =
   | (Span & { readonly kind: 'output'; readonly target: Word })
   | (Span & { readonly kind: 'word'; readonly text: string });
 
-/** Caches the latest result, because the same source is usually analyzed several times in a row. */
+/**
+ * Parses bash into a simplified syntax tree. The latest result is cached, because the same source is usually analyzed
+ * several times in a row.
+ */
 export const parseOutline = memoizeLast((source): readonly Outline[] => {
   const lines = source.split('\n');
-  const getPosition = createLocator(lines);
+  const getPosition = createPositionFinder(lines);
 
   const getComments = (offset: number) => {
     const { line, column } = getPosition(offset);
@@ -62,7 +65,9 @@ export const parseOutline = memoizeLast((source): readonly Outline[] => {
     return children;
   };
 
-  /** Converts a syntax node, and adds it to `siblings`. If the outline has no such kind of node, adds its children. */
+  /**
+   * Converts a node of the parser's tree, and adds it to `siblings`. Irrelevant nodes are replaced by their children.
+   */
   const convert = (node: SyntaxNode, siblings: Outline[]): void => {
     const { pos: start, end } = node;
     if (node.type === 'Function') {
@@ -92,7 +97,7 @@ export const parseOutline = memoizeLast((source): readonly Outline[] => {
       const assignments = parts.filter((part) => part.type === 'Assignment');
       const children = convertChildren(node);
       siblings.push({ kind: 'command', start, end, children, words, assignments });
-    } else if (node.type === 'Redirect' && isOutput(node)) {
+    } else if (node.type === 'Redirect' && isOutputRedirection(node)) {
       const children = convertChildren(node);
       siblings.push({ kind: 'output', start, end, children, target: node.target });
     } else if (node.type === 'Word') {
@@ -104,7 +109,7 @@ export const parseOutline = memoizeLast((source): readonly Outline[] => {
   return convertChildren(parse(source));
 });
 
-/** Computes a value when it is first needed. */
+/** Wraps `compute` so that it runs only on the first call. Later calls return the same value. */
 export function once<Value extends object>(compute: () => Value): () => Value {
   let value: Value | undefined;
   return () => {
@@ -113,12 +118,12 @@ export function once<Value extends object>(compute: () => Value): () => Value {
   };
 }
 
-function isOutput(redirect: Redirect): redirect is Redirect & { readonly target: Word } {
+function isOutputRedirection(redirect: Redirect): redirect is Redirect & { readonly target: Word } {
   return /^&?>/u.test(redirect.operator) && redirect.target !== undefined;
 }
 
 /** Returns a function that finds the line (from 1) and the column (from 0) of an offset. */
-function createLocator(lines: readonly string[]) {
+function createPositionFinder(lines: readonly string[]) {
   const starts = [0];
   for (const line of lines) starts.push((starts.at(-1) ?? 0) + line.length + 1);
   return (offset: number) => {
@@ -132,7 +137,7 @@ function createLocator(lines: readonly string[]) {
   };
 }
 
-/** Every node of an outline, in source order. */
+/** Returns all nodes of a syntax tree as a flat list, in source order. */
 export function flatten(nodes: readonly Outline[], all: Outline[] = []): readonly Outline[] {
   for (const node of nodes) {
     all.push(node);

@@ -14,10 +14,10 @@ import {
 import { findModeProblems, modeAdvice } from './modes.ts';
 import { getMode, isDirectory, isFile, listEntries } from './tree.ts';
 
-/** Called for each differing file. The missing side is null. */
+/** A callback for each file that differs. `found` is null for a missing file, and `expected` for an extra file. */
 export type OnDifference = (path: string, found: Buffer | null, expected: Buffer | null) => void;
 
-/** Reports missing, modified and extra files, and wrong modes. */
+/** Compares the bundle at `target` with `files`. Reports missing, modified and extra files, and wrong file modes. */
 export function compareBundle(
   target: string,
   files: Contents,
@@ -44,7 +44,7 @@ export function compareBundle(
     if (found !== null) modes.set(file.path, getMode(path));
     if (found?.equals(wanted)) continue;
     onDifference(file.path, found, wanted);
-    layout &&= found !== null && isOnlyLayout(file.path, wanted.toString(), found);
+    layout &&= found !== null && differsOnlyInFormatting(file.path, wanted.toString(), found);
     differences.push(
       found === null
         ? problem('BUN010', target, `${file.path} is missing`)
@@ -67,7 +67,7 @@ export function compareBundle(
 }
 
 /** Whether this file differs only because the inventory has been reformatted. */
-function isOnlyLayout(path: string, text: string, found: Buffer): boolean {
+function differsOnlyInFormatting(path: string, text: string, found: Buffer): boolean {
   if (path === manifestName || path === lockName) {
     const others = (sums: string) =>
       sums.replace(/^.* (?:inventory\.json|bundle\.lock)$|^files sha256:.*/gmu, '');

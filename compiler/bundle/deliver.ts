@@ -1,4 +1,5 @@
-// Stages, lints and publishes a bundle, or compares it with an existing one.
+// Writes a bundle to a temporary directory, lints it, and moves it into place. Can instead compare it with an existing
+// bundle.
 
 import { resolve } from 'node:path';
 import type { CheckResult, Checks } from '../check/check.ts';
@@ -19,7 +20,7 @@ import { type Contents, manifestName } from './manifest.ts';
 import { openStagingArea, type StagingArea } from './staging.ts';
 import { checkDestination, type Published, publishBundle, stageFiles } from './write.ts';
 
-/** Where a bundle goes: written to a directory, or compared with the one that is there. */
+/** The directory to which a bundle is written. With `compareOnly`, the bundle is only compared with that directory. */
 export interface Destination {
   readonly directory: string;
   readonly compareOnly: boolean;
@@ -37,7 +38,7 @@ export interface DeliveredBundle {
   /** The SHA-256 of SHA256SUMS, which identifies the bundle. */
   readonly manifest: string;
   readonly replaced: Published['replaced'];
-  /** Hosts whose scripts are omitted from this per-host archive. */
+  /** The hosts whose scripts are left out, if the directory was unpacked from one host's archive. */
   readonly absent: readonly string[];
   /** Whether ShellCheck ran. */
   readonly linted: boolean;
@@ -63,7 +64,7 @@ export async function deliverBundle(
   }
 }
 
-/** Fails early on an unusable --shellcheck. */
+/** Reports a --shellcheck option that names no usable program, before anything is written. */
 async function checkLintOptions(checks: Checks): Promise<Diagnostic | null> {
   if (!checks.enabled || checks.shellcheck === null) return null;
   return (await import('../check/check.ts')).checkShellcheckOption(checks.shellcheck);
@@ -79,7 +80,7 @@ async function compareWithExisting(
   const differences = compareBundle(directory, counted.files, unified?.add);
   const shown = unified === null ? {} : { diff: unified.text() };
   if (differences.length > 0) {
-    const older = checkRelease(directory);
+    const older = checkCompiledByThisRelease(directory);
     return { ...reportProblems(older === null ? differences : [older]), ...shown };
   }
   const lint = {
@@ -92,8 +93,10 @@ async function compareWithExisting(
   return { exit: 0, diagnostics: [], result, ...shown };
 }
 
-/** Returns one diagnostic if another release compiled the bundle, instead of reporting that every file differs. */
-function checkRelease(directory: string): Diagnostic | null {
+/**
+ * Reports that another release of plan compiled the bundle. That is more useful than reporting that every file differs.
+ */
+function checkCompiledByThisRelease(directory: string): Diagnostic | null {
   const plan = findPlan(directory)?.plan;
   if (plan === undefined) return null;
   const { format, compiler = 'an earlier release' } = asRecord(plan);
@@ -113,7 +116,7 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
   try {
     const counted = countFiles(files);
     const paths = await stageFiles(staging.fresh, counted.files);
-    const { linter, linted, diagnostics } = await check(staging, paths, checks);
+    const { linter, linted, diagnostics } = await lintStagedScripts(staging, paths, checks);
     if (hasErrors(diagnostics)) {
       const isToolMissing = diagnostics.some(({ code }) => code === 'CHK011' || code === 'CHK012');
       return isToolMissing ? reportCannotRun(diagnostics) : reportProblems(diagnostics);
@@ -136,8 +139,8 @@ async function writeBundle(files: Contents, directory: string, checks: Checks): 
   }
 }
 
-/** Imports the linters lazily to keep --no-lint fast. */
-async function check(
+/** Lints the scripts in the temporary directory. The linters are imported on demand, so that --no-lint stays fast. */
+async function lintStagedScripts(
   { fresh, directory }: StagingArea,
   paths: readonly string[],
   checks: Checks,
@@ -150,7 +153,10 @@ async function check(
   return checkScripts(fresh, paths, { ...checks, tempDir: directory });
 }
 
-/** Counts files as they stream past, skipping scripts that a per-host archive omits. */
+/**
+ * Wraps `files` in an iterator that counts them as they are read. Skips the paths in `elsewhere`, which one host's
+ * archive leaves out.
+ */
 function countFiles(
   files: Contents,
   elsewhere: ScriptHosts = new Map(),
@@ -161,7 +167,7 @@ function countFiles(
   let all = 0;
   let scripts = 0;
   let manifest = '';
-  function* passing(): Contents {
+  function* yieldAndCount(): Contents {
     for (const file of files) {
       if (elsewhere.has(file.path)) continue;
       all += 1;
@@ -172,7 +178,7 @@ function countFiles(
       yield file;
     }
   }
-  return { files: passing(), count: () => ({ files: all, scripts, manifest }) };
+  return { files: yieldAndCount(), count: () => ({ files: all, scripts, manifest }) };
 }
 
 function reportSystemError({ directory, compareOnly }: Destination, error: unknown): Delivery {

@@ -10,7 +10,7 @@ import { findOmittedFiles, mapHolders, type ScriptHosts } from './holders.ts';
 import { manifestName, readManifest } from './manifest.ts';
 import { exists, isDirectory, isFile } from './tree.ts';
 
-/** Returns the plan of a bundle as it is stored, or null if the directory has none. */
+/** Returns the path and the unvalidated contents of a bundle's plan.json, or null if the directory has no such file. */
 export function findPlan(
   directory: string,
 ): { readonly file: string; readonly plan: unknown } | null {
@@ -36,21 +36,24 @@ export function isBundle(directory: string): boolean {
 
 /** Infers the `--lost` and `--tools` options that a bundle was compiled with. */
 export function inferCompileOptions(directory: string) {
-  const lostIn = (hosts: unknown) =>
+  const listLostIds = (hosts: unknown) =>
     asArray(hosts).flatMap((host) => {
       const { id, state } = asRecord(host);
       return state === 'lost' ? [String(id)] : [];
     });
   const plan = findPlan(directory)?.plan;
-  const declared = lostIn(asRecord(readJsonFile(join(directory, 'inventory.json'))).hosts);
-  const lost = lostIn(asRecord(asRecord(plan).cluster).hosts);
+  const declared = listLostIds(asRecord(readJsonFile(join(directory, 'inventory.json'))).hosts);
+  const lost = listLostIds(asRecord(asRecord(plan).cluster).hosts);
   return {
     lost: lost.filter((id) => !declared.includes(id)),
     tools: bundledTools.safeParse(asRecord(plan).tools).data,
   };
 }
 
-/** The files that an unpacked per-host archive leaves out, with the hosts they are for. */
+/**
+ * If the directory was unpacked from one host's archive, returns the files that the archive leaves out on purpose. Each
+ * file is mapped to a host that does get it.
+ */
 export function findOmittedScripts(directory: string): ScriptHosts {
   if (!isBundle(directory)) return new Map();
   const manifest = readManifest(readFileSync(join(directory, manifestName), 'utf8')) ?? [];
@@ -58,7 +61,10 @@ export function findOmittedScripts(directory: string): ScriptHosts {
   return findOmittedFiles(holders, (path) => exists(join(directory, path)));
 }
 
-/** Returns the bundle that contains the path, if any. Writing there would invalidate it. */
+/**
+ * Returns the directory of the bundle that contains `path`, or null. A new file in a bundle would make it fail
+ * verification.
+ */
 export function findEnclosingBundle(path: string): string | null {
   try {
     let folder = dirname(resolve(path));

@@ -10,12 +10,15 @@ export type Holder =
   | { readonly kind: 'everyone' }
   /** Only the complete archive contains the file. */
   | { readonly kind: 'reviewer' }
-  /** Only bundles of earlier releases have documents, which every server gets. */
+  /**
+   * A `script` goes only to its host. A `document` goes to every server, and exists only in bundles of earlier
+   * releases.
+   */
   | { readonly kind: 'script' | 'document'; readonly host: string };
 
 /**
  * Maps each file to the archives that contain it. A host's archive has everything except the folders of other hosts and
- * AUDIT.html, which repeats the code.
+ * AUDIT.html. That page only repeats the scripts' code.
  */
 export function mapHolders(paths: readonly string[]): ReadonlyMap<string, Holder> {
   const getHolder = (path: string): Holder => {
@@ -27,9 +30,9 @@ export function mapHolders(paths: readonly string[]): ReadonlyMap<string, Holder
 }
 
 /**
- * Finds the files that a per-host archive omits on purpose, and maps each to a host that it is meant for. A host counts
- * as omitted only if all of its scripts are missing and another host's scripts are present. Any other missing file is
- * an error.
+ * Finds the files that one host's archive leaves out on purpose, and maps each to a host that does get it. A host
+ * counts as left out if all of its scripts are missing while another host's scripts are present. Any other missing file
+ * is an error.
  */
 export function findOmittedFiles(
   holders: ReadonlyMap<string, Holder>,

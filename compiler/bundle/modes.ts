@@ -1,10 +1,13 @@
 // Checks file modes, which FAT and some network shares do not preserve.
 
+/** Whether the file at this path of a bundle should be executable, as scripts and tools are. */
 export function isExecutable(path: string): boolean {
   return path.endsWith('.sh') || /^tools\/[^/]+\/[^/]+$/u.test(path);
 }
 
-/** The modes that are rejected. Root runs these scripts, so no other user may be able to change them. */
+/**
+ * The file modes that a bundle must not have. Root runs the scripts, so other users must not be able to change them.
+ */
 const faults: readonly (readonly [string, (path: string, mode: number) => boolean])[] = [
   ['not executable', (path, mode) => isExecutable(path) && (mode & 0o111) === 0],
   ['unexpectedly executable', (path, mode) => !isExecutable(path) && (mode & 0o111) !== 0],
@@ -12,7 +15,7 @@ const faults: readonly (readonly [string, (path: string, mode: number) => boolea
   ['setuid or setgid', (_, mode) => (mode & 0o6000) !== 0],
 ];
 
-/** Reports each kind of problem once, because a copy that loses file modes affects every file. */
+/** Describes the wrong file modes. Each kind of problem is reported once, because a bad copy affects every file. */
 export function findModeProblems(modes: ReadonlyMap<string, number>): readonly string[] {
   return faults.flatMap(([words, isFault]) => {
     const paths = [...modes].filter(([path, mode]) => isFault(path, mode)).map(([path]) => path);

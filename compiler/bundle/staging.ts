@@ -1,4 +1,4 @@
-// A hidden directory near the destination, where output is prepared for an atomic rename.
+// Creates a hidden directory in which output is prepared. The finished output is then renamed into place atomically.
 
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
@@ -11,18 +11,21 @@ export interface StagingArea {
   readonly directory: string;
   /** The path at which to build the output. */
   readonly fresh: string;
-  /** Removes anything that was not published. */
+  /** Removes the hidden directory, with any output that has not been moved into place. */
   readonly close: () => void;
 }
 
-/** Uses the nearest existing ancestor of the target, so a failed run leaves no empty directories. */
+/**
+ * Creates the hidden directory in which the output for `target` is prepared. It goes into the nearest existing ancestor
+ * of `target`, so that a failed run leaves no empty directories behind.
+ */
 export function openStagingArea(target: string): StagingArea {
   let parent = dirname(target);
   while (!exists(parent)) parent = dirname(parent);
-  removeLeftovers(parent);
+  removeAbandonedDirectories(parent);
   const directory = mkdtempSync(join(parent, `${prefix}${process.pid}-`));
   const close = () => {
-    remove(directory);
+    tryRemoveDirectory(directory);
     release();
   };
   const release = cleanUpOnExit(close);
@@ -32,15 +35,15 @@ export function openStagingArea(target: string): StagingArea {
 const prefix = `.plan-${hostname()}-`;
 
 /** Removes staging directories left by killed runs on this machine. */
-function removeLeftovers(parent: string): void {
+function removeAbandonedDirectories(parent: string): void {
   for (const name of readdirSync(parent)) {
     const [, pid] =
       /^(\d+)-.{6}$/u.exec(name.startsWith(prefix) ? name.slice(prefix.length) : '') ?? [];
-    if (pid !== undefined && !isRunning(Number(pid))) remove(join(parent, name));
+    if (pid !== undefined && !isProcessRunning(Number(pid))) tryRemoveDirectory(join(parent, name));
   }
 }
 
-function isRunning(pid: number): boolean {
+function isProcessRunning(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {
@@ -48,8 +51,11 @@ function isRunning(pid: number): boolean {
   }
 }
 
-/** Best effort: child processes may still be writing here, and the next run will retry. */
-function remove(directory: string): void {
+/**
+ * Tries to remove a directory. Failure is ignored, because child processes may still be writing there. The next run
+ * tries again.
+ */
+function tryRemoveDirectory(directory: string): void {
   try {
     rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 20 });
   } catch (error) {

@@ -4,7 +4,7 @@ import { lstatSync, readdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { getErrorCode } from '../io/read.ts';
 
-/** The paths of everything in a directory except directories, sorted. */
+/** Returns the sorted paths of all files below a directory, including links and special files. */
 export function listFiles(root: string): readonly string[] {
   return listEntries(root).filter((path) => !path.endsWith('/'));
 }
@@ -21,7 +21,9 @@ export function listEntries(root: string, below = ''): readonly string[] {
     .sort();
 }
 
-/** Like lstat, but returns undefined if the path does not exist, even if that is because a parent is a regular file. */
+/**
+ * Like lstat, but returns undefined if the path does not exist. That includes a path that leads through a regular file.
+ */
 function tryLstat(path: string): Stats | undefined {
   try {
     return lstatSync(path, { throwIfNoEntry: false });
@@ -31,7 +33,7 @@ function tryLstat(path: string): Stats | undefined {
   }
 }
 
-/** True for a dangling symbolic link too. */
+/** Whether the path exists. A dangling symbolic link counts as existing. */
 export function exists(path: string): boolean {
   return tryLstat(path) !== undefined;
 }

@@ -3,7 +3,7 @@
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
 import type { OnDifference } from './compare.ts';
 
-/** Time limit per file, in milliseconds. */
+/** The time limit for computing the diff of one file, in milliseconds. */
 const limit = 5000;
 
 /** Collects a patch that turns the files on disk into the compiled ones. */
@@ -11,7 +11,7 @@ export function unifiedDiff(): { readonly add: OnDifference; readonly text: () =
   const parts: string[] = [];
   return {
     add: (path, found, expected) => {
-      const [before, after] = [textOf(found), textOf(expected)];
+      const [before, after] = [decodeUtf8(found), decodeUtf8(expected)];
       if (before === null || after === null) {
         parts.push(`Binary files a/${path} and b/${path} differ\n`);
         return;
@@ -31,7 +31,7 @@ export function unifiedDiff(): { readonly add: OnDifference; readonly text: () =
   };
 }
 
-function textOf(bytes: Buffer | null): string | null {
+function decodeUtf8(bytes: Buffer | null): string | null {
   if (bytes === null) return '';
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);

@@ -81,26 +81,26 @@ export async function stageFiles(fresh: string, files: Contents): Promise<readon
 
 export interface Published {
   readonly state: 'written' | 'unchanged';
-  /** The previous bundle, if it was different. */
+  /** The bundle that was in the directory before, or null if there was none or it was identical. */
   readonly replaced: Replaced | null;
 }
 
 export interface Replaced {
-  /** The sha256 of its SHA256SUMS. */
+  /** The SHA-256 of the previous bundle's SHA256SUMS. */
   readonly manifest: string;
-  /** The name it was renamed to. */
+  /** The name under which the previous bundle's directory is kept. */
   readonly keptAs: string;
 }
 
 /**
- * Renames a staged bundle to its target. If a different bundle is already there, that one is renamed out of the way
+ * Moves the new bundle from the temporary directory `fresh` to `target`. A different bundle at `target` is set aside
  * first.
  */
 export function publishBundle(fresh: string, target: string): Published {
-  if (exists(target) && isSame(fresh, target)) return { state: 'unchanged', replaced: null };
+  if (exists(target) && haveSameFiles(fresh, target)) return { state: 'unchanged', replaced: null };
   mkdirSync(dirname(target), { recursive: true });
   const isReplaced = exists(target) && readdirSync(target).length > 0;
-  const kept = isReplaced ? freeName(target) : null;
+  const kept = isReplaced ? findUnusedReplacedName(target) : null;
   if (kept !== null) renameSync(target, kept);
   try {
     renameSync(fresh, target);
@@ -113,14 +113,14 @@ export function publishBundle(fresh: string, target: string): Published {
   return { state: 'written', replaced: { manifest, keptAs: basename(kept) } };
 }
 
-function freeName(target: string): string {
+function findUnusedReplacedName(target: string): string {
   let number = 1;
   while (exists(`${target}.replaced-${number}`)) number += 1;
   return `${target}.replaced-${number}`;
 }
 
 /** Whether two directories hold the same files, with the same bytes and modes. */
-function isSame(one: string, other: string): boolean {
+function haveSameFiles(one: string, other: string): boolean {
   const paths = listEntries(one);
   return (
     paths.join('\n') === listEntries(other).join('\n') &&

@@ -1,11 +1,11 @@
-// The commands that check.sh, which must be read-only, may run. Any other command counts as a change to the host.
+// Lists the commands that the read-only script check.sh may run. Any other command counts as a change to the host.
 
 /** Stands for a value that is known only at run time. */
 export const unknown = '?';
 /** Stands for a script's scratch directory, which is in memory. */
 export const scratch = '<scratch>';
 
-/** These write only to their standard output, or change nothing but the shell and its own processes. */
+/** Commands that are harmless with any arguments. They only print, or affect only the shell and its own processes. */
 const harmlessCommands = new Set(
   `: break cd compgen continue declare echo exit export false jobs local mapfile printf read readonly return set shift
   shopt test true type ulimit umask unset wait
@@ -16,18 +16,21 @@ const harmlessCommands = new Set(
 
 const inScratch = String.raw`${scratch}(?!\S*\.\.)\S*`;
 
-/** Patterns for other commands, with the arguments that make them read-only or limit them to the scratch directory. */
+/**
+ * Commands that are harmless only with certain arguments. Each pattern matches a use that is read-only, or that writes
+ * only to the scratch directory.
+ */
 const harmlessUses = [
   /^docker (info|ps|inspect|stack config|(node|service|image|\?) (ls|inspect|ps))\b/u,
   /^systemctl show /u,
   /^(dpkg-query --show|rpm --query|ip -o route get) /u,
   /^ip -o address$/u,
   /^etcdutl snapshot status /u,
-  // `txn` reads its requests from stdin, so the arguments do not show whether it writes. It is allowed because check.sh
-  // sends its only transaction to a temporary etcd that runs on a scratch copy of the data.
+  // `etcdctl txn` reads its requests from stdin, so its arguments do not show whether it writes. It is allowed because
+  // check.sh sends its only transaction to a temporary etcd, which runs on a copy of the data.
   /^etcdctl --dial-timeout \S+ --command-timeout \S+ (get |txn -w json$)/u,
   /^curl(?= )(?!.* (-X (?!GET )|--request|-T|--upload-file|-O|--output|-o (?!\/dev\/null )))(?=.* -X GET |(?!.* (-d|--data|--json|-F|--form)))/u,
-  // The processes are those that the script has started, so their IDs are never literal.
+  // A script kills only processes that it has started, so `kill` is never allowed with a literal process ID.
   /^kill( -(\w+|-))?( -?\??)+$/u,
   /^bash -c <\/dev\/tcp\/\S+ \S+ \S+$/u,
   /^flock (--shared --nonblock .* true|--timeout \S+ --conflict-exit-code 3 \?)$/u,
@@ -53,6 +56,7 @@ const harmlessUses = [
   ].map((use) => new RegExp(`^${use}`, 'u')),
 ];
 
+/** Whether a command, given as its words, is known to leave the host unchanged. */
 export function isHarmless(words: readonly string[]): boolean {
   const command = words.join(' ');
   return harmlessCommands.has(words[0] ?? '') || harmlessUses.some((use) => use.test(command));

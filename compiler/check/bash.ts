@@ -11,13 +11,16 @@ const timeoutMs = 60_000;
 /** The oldest bash that the scripts support. macOS ships 3.2. */
 const minVersion = '4.4';
 
-/** Lists the syntax errors. Fails on an old bash, which would reject valid scripts. */
+/**
+ * Lists the syntax errors in the scripts. Returns a failure instead if bash is so old that it would reject valid
+ * scripts.
+ */
 export async function checkSyntax(
   directory: string,
   paths: readonly string[],
 ): Promise<Result<{ findings: readonly Diagnostic[] }, Reason>> {
   const bash = await which('bash', { nothrow: true });
-  if (bash === null) return { ok: true, findings: [noBash()] };
+  if (bash === null) return { ok: true, findings: [describeMissingBash()] };
   const options = { cwd: directory, timeoutMs };
   const { stdout } = await runProcess(bash, ['-c', 'echo "$BASH_VERSION"'], options);
   const version = /^\d+\.\d+/u.exec(stdout)?.[0] ?? 'unknown';
@@ -30,14 +33,16 @@ export async function checkSyntax(
   for (let next = 0; next < paths.length; next += concurrency) {
     const some = paths.slice(next, next + concurrency).map(async (path) => {
       const { status, firstLine } = await runProcess(bash, ['-n', '--', path], options);
-      return status === 0 ? [] : [finding(path, firstLine ?? 'bash reports a syntax error')];
+      return status === 0
+        ? []
+        : [describeSyntaxError(path, firstLine ?? 'bash reports a syntax error')];
     });
     findings.push(...(await Promise.all(some)).flat());
   }
   return { ok: true, findings };
 }
 
-function finding(path: string, what: string): Diagnostic {
+function describeSyntaxError(path: string, what: string): Diagnostic {
   const line = /: line ([0-9]+): /u.exec(what)?.[1];
   const position = line === undefined ? null : { line: Number(line), column: 1 };
   return createDiagnostic('CHK001', [path, position], {
@@ -47,7 +52,7 @@ function finding(path: string, what: string): Diagnostic {
   });
 }
 
-function noBash(): Diagnostic {
+function describeMissingBash(): Diagnostic {
   return createDiagnostic('CHK012', 'bash', {
     what: 'bash is not on the PATH',
     why: '"bash -n" checks every script before it is written.',

@@ -14,7 +14,9 @@ export interface Checks {
   readonly shellcheck: string | null;
   readonly required: boolean;
   readonly progress: (doing: string) => void;
-  /** Prints a permanent line, unlike the progress line, which is overwritten and appears only on a terminal. */
+  /**
+   * Prints a line that stays in the output. In contrast, `progress` overwrites its line, and prints only on a terminal.
+   */
   readonly announce?: (line: string) => void;
 }
 
@@ -24,7 +26,10 @@ export interface CheckResult {
   readonly diagnostics: readonly Diagnostic[];
 }
 
-/** Checks the scripts at these paths. Of scripts that differ only in IDs, addresses and paths, only one is checked. */
+/**
+ * Checks the scripts at these paths. If several scripts differ only in IDs, addresses and paths, only the first is
+ * checked.
+ */
 export async function checkScripts(
   directory: string,
   paths: readonly string[],
@@ -47,7 +52,7 @@ export async function checkScripts(
   });
   // A missing ShellCheck is an error only if the user has asked for it. Otherwise the result just says NOT LINTED.
   const isMissing = !linter.found && (checks.required || checks.shellcheck !== null);
-  const missing = isMissing ? [notFound(checks.shellcheck, linter.because)] : [];
+  const missing = isMissing ? [describeMissingShellcheck(checks.shellcheck, linter.because)] : [];
   return {
     linter: syntax.ok ? linter : { ...linter, unchecked: syntax.reason },
     linted: linter.found,
@@ -58,10 +63,10 @@ export async function checkScripts(
 /** Rejects an unusable --shellcheck before any work is done. */
 export async function checkShellcheckOption(shellcheck: string): Promise<Diagnostic | null> {
   const resolved = await resolveShellcheck(shellcheck);
-  return resolved.ok ? null : notFound(shellcheck, resolved.reason);
+  return resolved.ok ? null : describeMissingShellcheck(shellcheck, resolved.reason);
 }
 
-function notFound(given: string | null, because: string): Diagnostic {
+function describeMissingShellcheck(given: string | null, because: string): Diagnostic {
   return createDiagnostic('CHK011', given ?? 'shellcheck', {
     what: `no usable ShellCheck (${because})`,
     why: 'The scripts were not linted, so nothing was written.',

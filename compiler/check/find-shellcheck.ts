@@ -1,4 +1,5 @@
-// Locates ShellCheck: the given path, the PATH, or the npm wrapper, which may download it.
+// Finds ShellCheck. It uses the value of --shellcheck if given. Otherwise it tries the PATH, and then the npm package,
+// which can download the program.
 
 import {
   accessSync,
@@ -47,23 +48,26 @@ export async function findShellcheck(
     return resolved.ok ? probeVersion(resolved.candidate) : resolved;
   }
   const reasons: string[] = [];
-  for (const candidate of await listInstalled()) {
+  for (const candidate of await listInstalledShellchecks()) {
     const probed = await probeVersion(candidate);
     if (probed.ok) return probed;
     reasons.push(probed.reason);
   }
-  const tool = await download(options);
+  const tool = await downloadShellcheck(options);
   if (tool !== null) return { ok: true, tool };
   reasons.push('ShellCheck is not installed and could not be downloaded');
   return failBecause(`${reasons.join('; ')} (see "plan explain CHK010")`);
 }
 
 /**
- * Lets the npm wrapper download ShellCheck. The download hangs behind a firewall, so unless ShellCheck is required, it
- * is limited to 5 seconds and is tried only once a day.
+ * Lets the npm package download ShellCheck. Behind a firewall the download hangs, so it is limited to 5 seconds and one
+ * attempt a day. With `isRequired`, it is always tried, for up to a minute.
  */
-async function download({ isRequired = false, announce }: DownloadOptions): Promise<Tool | null> {
-  const folder = wrapperFolder();
+async function downloadShellcheck({
+  isRequired = false,
+  announce,
+}: DownloadOptions): Promise<Tool | null> {
+  const folder = findNpmBinDirectory();
   if (folder === null) return null;
   const failed = join(tmpdir(), `plan-no-shellcheck-${process.getuid?.()}`);
   const { mtimeMs: last = 0 } = statSync(failed, { throwIfNoEntry: false }) ?? {};
@@ -71,7 +75,7 @@ async function download({ isRequired = false, announce }: DownloadOptions): Prom
   announce?.('ShellCheck is not installed; downloading it from github.com (--no-lint skips this)');
   const args = [join(folder, 'shellcheck.js'), '--version'];
   await runProcess(process.execPath, args, { cwd: folder, timeoutMs: isRequired ? 60_000 : 5_000 });
-  const probed = await probeVersion(npmCandidate(folder));
+  const probed = await probeVersion(getNpmShellcheck(folder));
   if (probed.ok) return probed.tool;
   try {
     rmSync(failed, { force: true });
@@ -82,7 +86,7 @@ async function download({ isRequired = false, announce }: DownloadOptions): Prom
   return null;
 }
 
-/** Finds the value of --shellcheck, a path or a name on the PATH, without running it. */
+/** Finds the program that --shellcheck names, without running it. The value is a path, or a name on the PATH. */
 export async function resolveShellcheck(
   given: string,
 ): Promise<Result<{ candidate: Candidate }, Reason>> {
@@ -93,15 +97,16 @@ export async function resolveShellcheck(
   return { ok: true, candidate: { from: given, command: path } };
 }
 
-async function listInstalled(): Promise<readonly Candidate[]> {
+async function listInstalledShellchecks(): Promise<readonly Candidate[]> {
   const { which } = await import('zx/core');
   const onPath = (await which('shellcheck', { all: true, nothrow: true })) ?? [];
-  // npm puts its wrapper on the PATH under the name shellcheck too. Prefer a real installation to that wrapper.
+  // npm also puts a JavaScript wrapper named shellcheck on the PATH. Skip the wrapper here, to prefer a real
+  // installation.
   const system = onPath.filter((path) => !realpathSync(path).endsWith('.js'));
   const named = system.map((path) => ({ from: path, command: resolve(path) }));
-  const folder = wrapperFolder();
-  const isThere = folder !== null && existsSync(npmCandidate(folder).command);
-  return isThere ? [...named, npmCandidate(folder)] : named;
+  const folder = findNpmBinDirectory();
+  const isThere = folder !== null && existsSync(getNpmShellcheck(folder).command);
+  return isThere ? [...named, getNpmShellcheck(folder)] : named;
 }
 
 function findExecutableProblem(path: string): string | null {
@@ -116,13 +121,13 @@ function findExecutableProblem(path: string): string | null {
   }
 }
 
-function npmCandidate(folder: string): Candidate {
+function getNpmShellcheck(folder: string): Candidate {
   const command = process.env.SHELLCHECKJS_BIN ?? join(folder, 'shellcheck');
   return { from: 'the npm package shellcheck', command };
 }
 
-/** Returns the npm package's bin directory, which is also its download location. */
-function wrapperFolder(): string | null {
+/** Returns the bin directory of the npm package shellcheck, into which that package downloads the program. */
+function findNpmBinDirectory(): string | null {
   try {
     const main = fileURLToPath(import.meta.resolve('shellcheck'));
     const folder = join(dirname(dirname(main)), 'bin');
@@ -132,6 +137,7 @@ function wrapperFolder(): string | null {
   }
 }
 
+/** Runs a ShellCheck program with --version. Fails if the program does not start, or is too old. */
 async function probeVersion(candidate: Candidate): Promise<Result<{ tool: Tool }, Reason>> {
   const { from, command } = candidate;
   const output = await runProcess(command, ['--version'], {

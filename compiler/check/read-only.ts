@@ -1,5 +1,5 @@
-// Proves that a script cannot change its host. It follows every call from the top of the script, passes the arguments
-// down to the programs that are finally run, and compares those with a list of what is allowed.
+// Proves that a script cannot change its host. It follows every function call with its arguments, down to the programs
+// that the script runs. Each of those commands must be on the list in allowed-commands.ts.
 
 import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
@@ -28,46 +28,47 @@ export function findPossibleChanges(script: string): readonly string[] {
   const [calls, called] = [new Set<string>(), new Set<string>()];
 
   function visit(caller: string, nodes: readonly Outline[], parameters: Words): void {
-    const variables = assignVariables(nodes, parameters);
+    const variables = inferVariableValues(nodes, parameters);
     for (const node of nodes) {
       if (node.kind === 'output') {
         const isDescriptor = script.slice(node.start, node.target.pos).endsWith('>&');
-        judge(caller, [
+        checkCommand(caller, [
           '>',
-          ...(isDescriptor ? ['<descriptor>'] : expand(node.target.text, variables)),
+          ...(isDescriptor ? ['<descriptor>'] : expandWord(node.target.text, variables)),
         ]);
       } else if (node.kind === 'command') {
         const redirected = node.assignments.find(({ name }) => runtimeVariables.has(name));
         if (redirected !== undefined && caller !== 'begin_run')
           changes.add(`${caller}: ${redirected.text}`);
-        judge(
+        checkCommand(
           caller,
-          node.words.flatMap(({ text }) => expand(text, variables)),
+          node.words.flatMap(({ text }) => expandWord(text, variables)),
         );
       }
     }
   }
 
-  function judge(caller: string, words: Words): void {
+  function checkCommand(caller: string, words: Words): void {
     const [name, ...rest] = words;
-    // clean_up calls the exit hooks through a variable. Skip that call, because every function is checked below.
+    // clean_up calls the exit hooks through a variable, so their names are unknown here. Skipping that call is safe,
+    // because every function of the script is checked in the end.
     if (name === undefined || (caller === 'clean_up' && name === unknown)) return;
-    if (functions.has(name)) call(name, rest);
-    else if (name === 'trap') judgeTrap(caller, rest[0] ?? '');
-    else if (name === 'command') judgeProgram(caller, rest);
-    else if (name === 'timeout' && rest[0] === '-k') judgeProgram(caller, rest.slice(3));
-    else judgeProgram(caller, words);
+    if (functions.has(name)) followCall(name, rest);
+    else if (name === 'trap') checkTrapAction(caller, rest[0] ?? '');
+    else if (name === 'command') checkProgram(caller, rest);
+    else if (name === 'timeout' && rest[0] === '-k') checkProgram(caller, rest.slice(3));
+    else checkProgram(caller, words);
   }
 
-  function judgeTrap(caller: string, action: string): void {
+  function checkTrapAction(caller: string, action: string): void {
     if (action !== '-') visit(caller, flatten(parseOutline(action)), []);
   }
 
-  function judgeProgram(caller: string, words: Words): void {
+  function checkProgram(caller: string, words: Words): void {
     if (!isHarmless(words)) changes.add(`${caller}: ${words.join(' ')}`);
   }
 
-  function call(name: string, words: Words): void {
+  function followCall(name: string, words: Words): void {
     // Treat an argument with whitespace, which is usually a message, as unknown. Otherwise a function would be analyzed
     // again for every message that it receives.
     const parameters = words.map((word) => (/\s/u.test(word) ? unknown : word));
@@ -80,12 +81,12 @@ export function findPossibleChanges(script: string): readonly string[] {
 
   visit('script', flatten(outline.filter(({ kind }) => kind !== 'function')), [unknown]);
   // Also check the functions that nothing calls by name, because a trap or an exit hook can run them.
-  for (const name of functions.keys()) if (!called.has(name)) call(name, [unknown]);
+  for (const name of functions.keys()) if (!called.has(name)) followCall(name, [unknown]);
   return [...changes];
 }
 
 /** Returns the values of a function's parameters and variables. A variable that is assigned twice counts as unknown. */
-function assignVariables(nodes: readonly Outline[], parameters: Words): Variables {
+function inferVariableValues(nodes: readonly Outline[], parameters: Words): Variables {
   const commands = nodes.filter((node) => node.kind === 'command');
   const isShifted = commands.some(({ words }) => words[0]?.text === 'shift');
   const variables = new Map([...runtimeVariables, ['@', isShifted ? [unknown] : parameters]]);
@@ -103,14 +104,17 @@ function assignVariables(nodes: readonly Outline[], parameters: Words): Variable
     const words = value.type === 'Word' ? [value] : value.elements;
     variables.set(
       name,
-      words.flatMap(({ text }) => expand(text, variables)),
+      words.flatMap(({ text }) => expandWord(text, variables)),
     );
   }
   return variables;
 }
 
-/** Returns the words that a word of bash expands to. Everything from the first part that is not known is `unknown`. */
-function expand(text: string, variables: Variables): Words {
+/**
+ * Expands the variables in a bash word, as far as their values are known. From the first unknown value on, the rest of
+ * the word becomes the placeholder `unknown`.
+ */
+function expandWord(text: string, variables: Variables): Words {
   if (/^'[^']*'$/u.test(text)) return [text.slice(1, -1)];
   const all = variables.get('@') ?? [];
   const [isList, array = '@', first = 1] =
@@ -128,6 +132,7 @@ function expand(text: string, variables: Variables): Words {
   return [expanded.replace(/["']/gu, '')];
 }
 
+/** Returns an error for each command of the script that may change the host. */
 export function checkReadOnly(path: string, script: string): readonly Diagnostic[] {
   return findPossibleChanges(script).map((change) =>
     createDiagnostic('CHK013', path, {

@@ -11,14 +11,14 @@ export interface ScriptText {
   readonly text: string;
 }
 
-/** Reads the scripts one at a time. Of those that differ only in IDs, addresses and paths, keeps the first. */
+/** Reads the scripts one at a time. If several differ only in IDs, addresses and paths, only the first is returned. */
 export function readDistinctScripts(
   directory: string,
   paths: readonly string[],
 ): readonly ScriptText[] {
   const sharedCodeByShape = new Map<string, Buffer[]>();
   return paths.flatMap((path) => {
-    // Most of each file is shared code, which is compared without decoding it.
+    // Most of each script consists of shared functions. Those are compared as bytes, which saves decoding them.
     const bytes = readFileSync(join(directory, path));
     const marker = bytes.indexOf('# ---- functions');
     const end = marker < 0 ? bytes.length : marker;
@@ -32,12 +32,12 @@ export function readDistinctScripts(
   });
 }
 
-/** An escape, a comment, a quoted string or a bare word. */
+/** Matches one token of bash: an escape, a comment, a quoted string or a bare word. */
 const token = /\\.|(?<!\S)#.*|'[^']*'|"(?:[^"\\]|\\.)*"|[\w./$-]+/gu;
 
 /**
- * Blanks ordinary ids, addresses and paths. Characters that mean something to bash or ShellCheck
- * are kept, so a script with an unusual value is linted separately.
+ * Replaces ordinary IDs, addresses and paths with placeholders, so that similar scripts compare equal. Characters that
+ * are special to bash or ShellCheck are kept, so a script with an unusual value is linted separately.
  */
 function getShape(text: string): string {
   return text.replace(token, (word) => {
@@ -48,13 +48,18 @@ function getShape(text: string): string {
   });
 }
 
-/** The length of an array does not affect lint results. */
+/**
+ * Like getShape, but also drops an array's repeated lines, because its length does not affect what ShellCheck finds.
+ */
 const getArrayShape = memoize((array) => [...new Set(getShape(array).split('\n'))].join('\n'));
 
-/** The ShellCheck rules for unused, unassigned and unreachable code, which are right only on a complete script. */
+/** The ShellCheck rules for unused, unassigned and unreachable code. They raise false alarms on a partial script. */
 const wholeScriptChecks = 'SC2034,SC2153,SC2154,SC2164,SC2317,SC2329';
 
-/** Drops the shared functions. They are the same in every bundle, and the test suite lints them. */
+/**
+ * Cuts the shared functions off a script before it is linted. They are the same in every bundle, and the test suite
+ * lints them.
+ */
 export function keepGeneratedSection({ path, text }: ScriptText): ScriptText {
   const generated = getGeneratedSection(text);
   if (generated === text) return { path, text };
@@ -67,6 +72,7 @@ export function keepGeneratedSection({ path, text }: ScriptText): ScriptText {
   };
 }
 
+/** Empties each line of a bash array that differs from the previous line only in IDs, addresses and paths. */
 function blankSimilarLines(array: string): string {
   const lines = array.split('\n');
   const shapes = lines.map(getShape);

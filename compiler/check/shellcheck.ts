@@ -15,7 +15,7 @@ export type Linter = (
   | { readonly found: true; readonly from: string; readonly version: string }
   | { readonly found: false; readonly because: string }
 ) & {
-  /** Why "bash -n" was left out. */
+  /** Why the syntax check with "bash -n" was skipped. */
   readonly unchecked?: string;
 };
 
@@ -36,7 +36,7 @@ export interface LintOptions extends DownloadOptions {
   readonly progress?: (doing: string) => void;
 }
 
-/** Lints the scripts on all processors. Of scripts that differ only in IDs, addresses and paths, one is linted. */
+/** Lints the scripts in parallel. If several differ only in IDs, addresses and paths, only the first is linted. */
 export async function lintScripts(
   directory: string,
   paths: readonly string[],
@@ -84,7 +84,7 @@ export async function lintScripts(
   }
 }
 
-/** Batches scripts, largest first, to amortize ShellCheck's startup time. */
+/** Groups the scripts into batches, largest first, so that ShellCheck has to start less often. */
 function splitIntoBatches(scripts: readonly ScriptText[]): readonly (readonly string[])[] {
   const linesAtOnce = 1500;
   const all: string[][] = [];
@@ -150,7 +150,7 @@ async function runShellcheck(
   if (failure !== null || status === null || status > 1) {
     return failBecause(failure ?? `exited with status ${status}: ${ran.firstLine ?? 'no output'}`);
   }
-  const comments = parseComments(stdout);
+  const comments = parseShellcheckOutput(stdout);
   if (comments === null)
     return failBecause(`its result cannot be read: ${ran.firstLine ?? 'no output'}`);
   const findings = comments.map((comment) => {
@@ -169,7 +169,10 @@ async function runShellcheck(
   return { ok: true, findings };
 }
 
-function parseComments(stdout: string): z.output<typeof outputSchema>['comments'] | null {
+/**
+ * Parses the findings in ShellCheck's JSON output, which calls them comments. Returns null if the output is invalid.
+ */
+function parseShellcheckOutput(stdout: string): z.output<typeof outputSchema>['comments'] | null {
   // The npm wrapper may print lines of its own first.
   const start = stdout.indexOf('{"comments"');
   if (start < 0) return null;

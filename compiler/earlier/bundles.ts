@@ -1,5 +1,5 @@
-// Reads bundles in the layout of plan.json formats up to plan/8. Such a bundle, if compiled before an incident, had a
-// folder for each possible recovery host, with its own plan.json and scripts for all hosts.
+// Reads the bundles of earlier releases, whose plan.json has a format up to plan/8. Before an incident, those releases
+// wrote a folder for each possible recovery host. Each folder had its own plan.json, and scripts for all hosts.
 
 import { compareIds } from '../cluster/hosts.ts';
 import { asRecord } from '../io/json.ts';
@@ -8,15 +8,21 @@ import { readEarlierName } from './names.ts';
 /** Maps each script path to the host that it runs on. */
 type ScriptHosts = ReadonlyMap<string, string>;
 
-/** The plans of a bundle by their folder, which is `HOST/` or empty. */
+/** The contents of each plan.json in a bundle. The key is the file's folder: `HOST/`, or empty for the top level. */
 type Plans = ReadonlyMap<string, unknown>;
 
-/** Picks the plans out of a bundle's paths, in the order of their recovery hosts. */
+/**
+ * Returns the paths that name a plan.json, sorted by host. Bundles of earlier releases have one in each recovery host's
+ * folder, and current bundles have one at the top.
+ */
 export function listEarlierPlanPaths(paths: Iterable<string>): readonly string[] {
   return [...paths].filter((path) => /^(?:[^/]+\/)?plan\.json$/u.test(path)).sort(compareIds);
 }
 
-/** Plan formats nest scripts differently, but each script has a `path` and a `host`. */
+/**
+ * Maps each script in a bundle of an earlier release to its host. The formats of plan.json nest their scripts
+ * differently, so this searches for any object with a `path` and a `host`.
+ */
 export function mapEarlierScripts(plans: Plans): ScriptHosts {
   const hosts = new Map<string, string>();
   const search = (value: unknown, folder: string): void => {
@@ -28,11 +34,17 @@ export function mapEarlierScripts(plans: Plans): ScriptHosts {
   return hosts;
 }
 
-/** Matches the documents and general scripts in a recovery host's folder. Client hosts do not get these files. */
+/**
+ * Matches the files in a recovery host's folder that only servers get: the documents, review.sh and the monitoring
+ * files.
+ */
 const planDocument =
   /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
 
-/** Maps each file to the archives that contain it, by the rule that the bundle's own review.sh applies. */
+/**
+ * Maps each file in a bundle of an earlier release to the archives that contain it. That bundle's own review.sh applies
+ * the same rule.
+ */
 export function mapEarlierHolders(paths: readonly string[], scripts: ScriptHosts) {
   // Releases without REVIEW.html expect every document on every host.
   const isDivided = paths.includes('REVIEW.html');
@@ -48,7 +60,10 @@ export function mapEarlierHolders(paths: readonly string[], scripts: ScriptHosts
   return new Map(paths.map((path) => [path, getHolder(path)]));
 }
 
-/** Picks one script of each kind for `plan review`, from the first plan whose recovery host's scripts are present. */
+/**
+ * Picks one script of each kind from a bundle of an earlier release, for `plan review`. Such a bundle has a plan.json
+ * for each recovery host. This uses the plan.json of the first recovery host whose scripts are present.
+ */
 export function selectEarlierExamples(
   plans: Plans,
   present: readonly string[],
@@ -70,6 +85,7 @@ export function selectEarlierExamples(
   return [...examples.values()];
 }
 
+/** Returns the path of a host's backup script in a bundle of an earlier release. */
 export function findEarlierBackupScript(
   paths: readonly string[],
   host: string,

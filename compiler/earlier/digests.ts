@@ -1,14 +1,18 @@
-// Recomputes the digests that earlier releases have printed for `plan review --known`.
+// Computes digests of scripts as earlier releases did, so that `plan review --known` still accepts reviews saved with
+// those releases.
 
 import { sha256 } from '../io/sha256.ts';
 import { isPlan3Script, splitPlan3Script } from './plan3.ts';
 
-/** The inventory's digests in the text of a plan. */
+/** Extracts the two digests of the inventory, `inventory` and `runDigest`, from the text of a plan.json. */
 export function readInventoryDigests(plan: string): readonly string[] {
   return plan.match(/(?<=^ {2}"(?:inventory|runDigest)": ")[0-9a-f]{64}(?=",$)/gmu) ?? [];
 }
 
-/** The digest of a script's own code, without the inventory's digests and the line numbers in its list of changes. */
+/**
+ * Hashes a script's own code as earlier releases did. The hash ignores the inventory's digests, and the line numbers in
+ * the script's list of changes.
+ */
 export function digestEarlierCode(code: string, inventory: readonly string[]): string {
   const masked = maskDigests(
     code.replace(/(?<=^readonly PLAN_FAMILY=')[0-9a-f]{8}(?='$)/mu, '00000000'),
@@ -28,8 +32,9 @@ interface Parts {
 }
 
 /**
- * Releases with format plan/3 recorded digests of smaller pieces of a script than this release does. Returns the
- * current digests of a script's own code and of its shared runtime, if all of their pieces have been reviewed.
+ * Converts a review that was saved with format plan/3, which hashed smaller pieces of a script than this release does.
+ * Returns the current digest of the script's own code if all of its pieces have been reviewed. Does the same for the
+ * shared runtime.
  */
 export function translatePlan3Digests(
   script: string,
@@ -49,8 +54,8 @@ export function translatePlan3Digests(
 }
 
 /**
- * Replaces the inventory's digests with zeros. A text that already contains such zeros is returned unchanged, because
- * somebody could otherwise edit a digest to zeros without changing the result.
+ * Replaces the inventory's digests in a text with zeros, so that they do not affect its hash. A text that already
+ * contains such zeros is returned unchanged. Otherwise somebody could edit a digest to zeros without changing the hash.
  */
 function maskDigests(text: string, digests: readonly string[]): string {
   const zeros = '0'.repeat(12);

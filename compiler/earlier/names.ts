@@ -1,6 +1,10 @@
-// Reads the names that scripts had up to plan/8, such as `if-needed/01-remove-host-2-on-host-1.sh`. Bundles and logs have them.
+// Parses the script names of earlier releases (up to format plan/8), such as `if-needed/01-remove-host-2-on-host-1.sh`.
+// Old bundles and logs still contain such names.
 
-/** The word in a script's name, and the role that it stands for. Of two words that begin alike, the longer comes first. */
+/**
+ * Maps the first word of an old script name to the kind of script. The first match counts, so `start-clients` must come
+ * before `start`.
+ */
 const roleOfWord = {
   prepare: 'prepare',
   restore: 'restore',
@@ -28,8 +32,9 @@ const roleOfWord = {
 const words = Object.keys(roleOfWord) as readonly (keyof typeof roleOfWord)[];
 
 /**
- * Returns the role of a script, its host, and the other host that it acts on. A host ID may itself contain `-on-`, which
- * makes `remove-A-on-B` ambiguous, so `hosts` are tried first.
+ * Parses a script name of an earlier release into the kind of script, the host it runs on, and the host it acts on. A
+ * name such as `remove-A-on-B` is ambiguous if a host ID contains `-on-`. The known IDs in `hosts` are therefore tried
+ * first.
  */
 export function readEarlierName(path: string, hosts: readonly string[] = []) {
   const name = path.replace(/^(?:.*\/)?(?:\d+-)?|\.sh$/gu, '');
@@ -42,8 +47,8 @@ export function readEarlierName(path: string, hosts: readonly string[] = []) {
 }
 
 /**
- * Parses the script names in one log. Names that mention a single host reveal the host IDs, which resolves the
- * ambiguous names that mention two.
+ * Parses the script names in a log of an earlier release. A name with two hosts can be ambiguous, so the host IDs are
+ * first collected from the names with only one host.
  */
 export function readEarlierLogNames(names: readonly string[]) {
   const hosts = names

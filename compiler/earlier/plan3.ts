@@ -1,4 +1,5 @@
-// Reads scripts of format plan/3, which listed commands in comments and had finer-grained digests.
+// Reads the scripts of an earlier release, with format plan/3. They listed their commands in comments, and their review
+// had digests of smaller pieces.
 
 export function isPlan3Script(text: string): boolean {
   return text.includes('\n# --- page\n');
@@ -13,13 +14,13 @@ export function listPlan3Steps(main: string) {
   }));
 }
 
-/** Splits a script into the texts that plan/3 computed digests of. */
+/** Splits a script into the pieces that releases with format plan/3 hashed separately. */
 export function splitPlan3Script(text: string) {
   const [header = '', main = '', functions = '', ...runtime] = text.split(
     /^(?=# --- (?:page$|functions:|engine:))/mu,
   );
   return {
-    // The header had no digest, so any code in it counts as unreviewed.
+    // Those releases did not hash the header, so any code in the header counts as unreviewed.
     main: [...splitBlocks(header), main],
     functions: splitBlocks(functions),
     runtime: splitBlocks(runtime.join('')),

@@ -1,6 +1,9 @@
 // The section headings and lists of changes in the scripts of earlier releases.
 
-/** The words that followed `# ---` at the start of each section, as alternatives of a regular expression. */
+/**
+ * The section headings (`# --- TITLE`) in scripts of earlier releases. Each value is a regular expression for the
+ * titles.
+ */
 export const earlierMarkers = {
   main: 'page|values',
   functions: 'what the page calls|steps',

@@ -9,7 +9,7 @@ import { emitSetUp } from './scripts/set-up.ts';
 import type { Templates } from './templates.ts';
 import { emitTriage } from './triage.ts';
 
-/** Yields one file at a time, so that memory does not grow with the number of hosts. */
+/** Generates the scripts and the alert rules one at a time, so that memory does not grow with the number of hosts. */
 export function* emitExecutables(plan: Plan, templates: Templates): Generator<EmittedFile> {
   const { emit } = createScriptEmitter(plan, templates);
   for (const script of plan.scripts) yield emit(script);

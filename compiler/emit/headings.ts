@@ -1,11 +1,16 @@
-// Writes and parses the comments that structure the functions of an emitted script. There are three levels of heading:
-// the chapter (such as Steps or Checks), the module (a folder of templates/functions/), and the source file. A module
-// or file can appear in several chapters, but its introduction is printed only under its first heading.
+// Writes and parses the headings above the functions of a generated script. There are three levels:
+// - the chapter, such as Steps or Checks
+// - the module, which is a folder of templates/functions/
+// - the source file
+// A module or file can appear in several chapters. Its introduction is printed only the first time.
 
 import { type BashFunction, parseFunctions } from '../bash/functions.ts';
 import { compareText } from '../text/characters.ts';
 
-/** The module and file headings above a function, with their introductions. Empty in scripts of earlier releases. */
+/**
+ * The headings that say which library folder (module) and file a function comes from, with their introductions. Both
+ * are empty in scripts of earlier releases.
+ */
 export interface Headings {
   readonly module: string;
   readonly file: string;
@@ -19,22 +24,24 @@ export interface Chapter<Item> {
 
 const heading = /^# (?:#### .* #+|==== \d+\. .* =+|== [\w/-]+\.(?:sh|jq|sql))\n(?:#.*\n)*(?=\n)/gmu;
 
+/** Formats the heading of a module (a folder of templates/functions/) as a bash comment. */
 export function formatModuleHeading(number: number, title: string, introduction: string): string {
   const comment = introduction.replace(/^(?=.)/gmu, ' ').replace(/^/gmu, '#');
   return `${`# ==== ${number}. ${title} `.padEnd(120, '=')}\n${comment}\n`;
 }
 
 /**
- * Prepends a file heading. A comment at the top of the file joins that heading if an empty line follows it. Otherwise
- * the comment belongs to the first function.
+ * Puts a heading with the file's path above its code. A comment at the top of the file becomes part of the heading if
+ * an empty line follows. Otherwise the comment belongs to the first function.
  */
 export function addFileHeading(path: string, bash: string): string {
   return `# == ${path}\n${/^(?:#.*\n)+\n/u.test(bash) ? '' : '\n'}${bash}`;
 }
 
+/** Parses the heading of a module (a folder of templates/functions/) in a generated script. */
 export function readModuleHeading(text: string) {
   const [, number = '0', title = ''] = /^# ==== (\d+)\. (.*) =+$/mu.exec(text) ?? [];
-  // Drops the generated lists of variables and state that follow the introduction, because they differ between scripts.
+  // Keep only the introduction. The lists of variables and stored state that follow it differ between scripts.
   const [introduction = ''] = text
     .replace(/^.*\n/u, '')
     .replace(/^# ?/gmu, '')
@@ -46,12 +53,14 @@ export function readFileHeading(text: string): string {
   return /^# == (.*)/u.exec(text)?.[1] ?? '';
 }
 
+/** Formats the table of contents in a script's header, with one line for each chapter of functions. */
 export function formatContents(chapters: readonly Chapter<unknown>[]): string {
   return chapters
     .map(({ title, summary }) => `#   ${`#### ${title}`.padEnd(18)}${summary}`)
     .join('\n');
 }
 
+/** Parses the functions of a script, each with the headings that name its library folder and source file. */
 export function parseHeadedFunctions(
   source: string,
 ): readonly (Headings & { readonly definition: BashFunction })[] {
@@ -60,18 +69,22 @@ export function parseHeadedFunctions(
     index,
   }));
   const firstHeadings = new Map<string, string>();
-  const complete = (text: string, owner = '') => {
+  const getFullHeading = (text: string, owner = '') => {
     const key = owner + getTitle(text);
     if (!firstHeadings.has(key)) firstHeadings.set(key, text);
     return firstHeadings.get(key) ?? text;
   };
   return parseFunctions(source).map((definition) => {
-    const findAbove = (marker: string) =>
+    const findHeadingAbove = (marker: string) =>
       found.findLast(
         ({ text, index }) => index < definition.outline.start && text.startsWith(marker),
       )?.text ?? '';
-    const module = complete(findAbove('# ==== '));
-    return { definition, module, file: complete(findAbove('# == '), getTitle(module)) };
+    const module = getFullHeading(findHeadingAbove('# ==== '));
+    return {
+      definition,
+      module,
+      file: getFullHeading(findHeadingAbove('# == '), getTitle(module)),
+    };
   });
 }
 
@@ -82,7 +95,7 @@ export function joinUnderHeadings(
   chapters: readonly Chapter<Headings & { readonly text: string }>[],
 ): string {
   const introduced = new Set<string>();
-  const introduce = (text: string, owner = '') => {
+  const shortenIfRepeated = (text: string, owner = '') => {
     if (introduced.has(owner + text)) return getTitle(text);
     introduced.add(owner + text);
     return text;
@@ -92,8 +105,9 @@ export function joinUnderHeadings(
       `# #### ${title} `.padEnd(120, '#'),
       ...functions.flatMap(({ module, file, text }, index) => {
         const previous = functions[index - 1];
-        if (module !== previous?.module) return [introduce(module), introduce(file, module), text];
-        return file === previous.file ? [text] : [introduce(file, module), text];
+        if (module !== previous?.module)
+          return [shortenIfRepeated(module), shortenIfRepeated(file, module), text];
+        return file === previous.file ? [text] : [shortenIfRepeated(file, module), text];
       }),
     ])
     .filter((part) => part !== '')
@@ -104,7 +118,7 @@ export function removeHeadings(text: string): string {
   return text.replace(heading, '');
 }
 
-/** Sorts bash files before jq and SQL files, because a reader starts with the bash that calls the other two. */
+/** Sorts bash files before jq and SQL files, because a reader starts with the bash code that calls them. */
 export function compareFiles(a: string, b: string): number {
   return Number(b.endsWith('.sh')) - Number(a.endsWith('.sh')) || compareText(a, b);
 }

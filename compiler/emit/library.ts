@@ -9,33 +9,40 @@ const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
 
 export interface LibraryModule {
-  /** Such as `12-promotion`. A module may only call functions of its own folder and of folders with a lower number. */
+  /**
+   * The folder's name, such as `12-promotion`. Its functions may call only functions in the same folder or in a
+   * lower-numbered one.
+   */
   readonly folder: string;
-  /** The module's heading and functions for each orchestrator, including the wrappers of its jq and SQL files. */
+  /** The folder's bash code for each orchestrator: a heading, the functions, and wrappers for the jq and SQL files. */
   readonly bash: Readonly<Record<Orchestrator, string>>;
 }
 
 const root = new URL('templates/functions/', packageRoot);
 const read = memoize((path) => readFileSync(new URL(path, root), 'utf8'));
 
+/** Loads the bash code of each folder of templates/functions/, in the order of the folders' numbers. */
 export function loadLibraryModules(): readonly LibraryModule[] {
   return readdirSync(root)
     .sort()
     .map((folder) => {
       const heading = loadHeading(Number.parseInt(folder, 10), folder);
       const join = (orchestrator: Orchestrator) =>
-        [heading, ...loadFiles(folder, listFiles(folder), orchestrator)].join('\n');
+        [heading, ...loadFilesAsBash(folder, listFiles(folder), orchestrator)].join('\n');
       return { folder, bash: { swarm: join('swarm'), systemd: join('systemd') } };
     });
 }
 
-/** Loads the functions that only triage.sh and watch.sh use, as the last module of the library. */
+/**
+ * Loads the functions that only triage.sh and watch.sh use. Their heading gets `number`, which follows those of the
+ * library's folders.
+ */
 export function loadMonitoring(number: number): string {
   const paths = ['triage', 'watch']
     .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
     .filter((path) => path.endsWith('.sh'));
   // These files are the same for both orchestrators, so it does not matter which one is passed.
-  return [loadHeading(number, '../triage'), ...loadFiles('..', paths, 'swarm')].join('\n');
+  return [loadHeading(number, '../triage'), ...loadFilesAsBash('..', paths, 'swarm')].join('\n');
 }
 
 function listFiles(folder: string): readonly string[] {
@@ -46,13 +53,16 @@ function listFiles(folder: string): readonly string[] {
 
 const listFilesOnce = memoize(listFiles);
 
-/** Builds a module's heading from the title and first paragraph of its README. The rest is only for maintainers. */
+/**
+ * Builds the heading of a library folder from the title and first paragraph of its README. The rest of the README is
+ * only for maintainers.
+ */
 function loadHeading(number: number, folder: string): string {
   const [title = '', introduction = ''] = read(`${folder}/README.md`).split('\n\n');
   return formatModuleHeading(number, title.replace(/^# /u, ''), introduction.trim());
 }
 
-function loadFiles(folder: string, paths: readonly string[], orchestrator: Orchestrator) {
+function loadFilesAsBash(folder: string, paths: readonly string[], orchestrator: Orchestrator) {
   return paths.flatMap((path) => {
     const convert = converters[path.slice(path.lastIndexOf('.'))];
     if (convert === undefined || !isUsedOn(orchestrator, path)) return [];
@@ -60,7 +70,10 @@ function loadFiles(folder: string, paths: readonly string[], orchestrator: Orche
   });
 }
 
-/** A file in a folder named `swarm` or `systemd` is used only on that orchestrator. */
+/**
+ * Whether an orchestrator uses this file. A file in a folder named `swarm` or `systemd` is used only on that
+ * orchestrator.
+ */
 function isUsedOn(orchestrator: Orchestrator, path: string): boolean {
   return orchestrators.every((each) => each === orchestrator || !path.includes(`${each}/`));
 }
@@ -68,12 +81,12 @@ function isUsedOn(orchestrator: Orchestrator, path: string): boolean {
 const converters: Readonly<Record<string, (path: string, orchestrator: Orchestrator) => string>> = {
   '.sh': (path) => read(path),
   '.jq': (path, orchestrator) => {
-    const { name, comment, code } = splitProgram(path, '#');
-    const program = inlineModules(code, orchestrator).replaceAll("'", "'\\''");
+    const { name, comment, code } = splitCommentFromCode(path, '#');
+    const program = inlineJqIncludes(code, orchestrator).replaceAll("'", "'\\''");
     return `${comment}jq_${name}() {\n  jq '\n${indent(program)}' "$@"\n}\n`;
   },
   '.sql': (path) => {
-    const { name, comment, code } = splitProgram(path, '--');
+    const { name, comment, code } = splitCommentFromCode(path, '--');
     const text = `${indent(code)}\nSQL`;
     // SQL without parameters becomes a bash variable instead of a function, because reading a variable starts no
     // process and cannot fail.
@@ -86,7 +99,7 @@ const converters: Readonly<Record<string, (path: string, orchestrator: Orchestra
 /**
  * Splits a jq or SQL file into its leading comment and its code. The comment goes above the generated bash definition.
  */
-function splitProgram(path: string, marker: string) {
+function splitCommentFromCode(path: string, marker: string) {
   const lines = read(path).trimEnd().split('\n');
   const start = lines.findIndex((line) => !line.startsWith(marker));
   return {
@@ -100,7 +113,7 @@ function splitProgram(path: string, marker: string) {
 }
 
 /** Replaces each `include "NAME";` with the contents of NAME.jq, from any folder. Each file is inlined only once. */
-function inlineModules(
+function inlineJqIncludes(
   code: string,
   orchestrator: Orchestrator,
   inlined = new Set<string>(),
@@ -108,11 +121,11 @@ function inlineModules(
   return code.replace(/^include "([\w-]+)";\n/gmu, (_, name: string) => {
     if (inlined.has(name)) return '';
     inlined.add(name);
-    return inlineModules(read(findModule(name, orchestrator)), orchestrator, inlined);
+    return inlineJqIncludes(read(findJqInclude(name, orchestrator)), orchestrator, inlined);
   });
 }
 
-function findModule(name: string, orchestrator: Orchestrator): string {
+function findJqInclude(name: string, orchestrator: Orchestrator): string {
   const path = listFilesOnce('.').find(
     (each) => each.endsWith(`/${name}.jq`) && isUsedOn(orchestrator, each),
   );

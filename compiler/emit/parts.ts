@@ -17,12 +17,15 @@ export interface ScriptFunction extends Headings {
   readonly text: string;
 }
 
-/** The sections of an emitted script. Each line is in exactly one of them, except for the headings of the functions. */
+/**
+ * The sections of a generated script. Every line belongs to exactly one section, except for the headings above the
+ * functions.
+ */
 export interface ScriptParts {
   /** The header, the constants and the script's own code. */
   readonly main: string;
   readonly functions: readonly ScriptFunction[];
-  /** The shared runtime, identical in all scripts. */
+  /** The shared runtime: the code at the end of a script that runs its checks and steps. */
   readonly runtime: string;
 }
 
@@ -33,7 +36,7 @@ const markers = {
   runtime: new RegExp(`^# ---+ (?:runtime|${earlierMarkers.runtime})`, 'mu'),
 } as const;
 
-/** The comment that begins a script's constants from the inventory. That block ends at the first empty line. */
+/** The comment above a script's block of constants from the inventory. The block ends at the first empty line. */
 export const valuesMarker = '# ---- values';
 
 /** The name under which the output of `plan review --digests` lists the shared runtime. */
@@ -44,24 +47,27 @@ export function removeValues(script: string): string {
   return script.slice(script.indexOf('\n\n')).replace(/^# ---- values\n(?:.+\n)*/mu, '');
 }
 
-/** Whether a script has the shared runtime, as 1-prepare.sh does, and triage.sh and recover.sh do not. */
+/**
+ * Whether a script ends with the shared runtime, which runs its checks and steps. 1-prepare.sh does, but triage.sh and
+ * recover.sh do not.
+ */
 export const isRecoveryScript = memoizeLast((text) =>
   Object.values(markers).every((marker) => marker.test(text)),
 );
 
-/** Returns the text before the shared functions, which is all that the inventory affects. */
+/** Returns the part of a script before the shared functions. The inventory affects only this part. */
 export function getGeneratedSection(text: string): string {
   const end = text.search(markers.functions);
   return end < 0 ? text : text.slice(0, end);
 }
 
 /**
- * Splits a script into its own code, the library functions and the shared runtime. Users store digests of these parts
- * for `plan review --known`, so moving a boundary would invalidate their reviews.
+ * Splits a script into its own code, the library functions and the shared runtime. Users store digests of these three
+ * parts for `plan review --known`. Changing where the parts begin would therefore invalidate their reviews.
  */
 export function splitScript(text: string): ScriptParts {
   if (!isRecoveryScript(text)) {
-    const { functions, rest } = splitUtility(text);
+    const { functions, rest } = splitStandaloneScript(text);
     return { main: rest, functions, runtime: '' };
   }
   const generated = getGeneratedSection(text);
@@ -70,16 +76,23 @@ export function splitScript(text: string): ScriptParts {
 }
 
 /**
- * Splits a script without the shared runtime, such as triage.sh. Cached, because each of these few scripts is split
- * several times.
+ * Separates the functions from the other lines of a script such as triage.sh. The result is cached, because each such
+ * script is split several times.
  */
-const splitUtility = memoize(extractFunctions);
+const splitStandaloneScript = memoize(extractFunctions);
 
 const functionsMarker = '# ---- functions\n';
 
-/** Remembers the functions in each functions section that this process has emitted, to avoid parsing it again. */
+/**
+ * Maps the text of each generated section of functions to the functions in it, so that the text need not be parsed
+ * again.
+ */
 const emittedSections = new Map<string, readonly ScriptFunction[]>();
 
+/**
+ * Joins a script's library functions into one text with headings, and caches the list so that splitScript need not
+ * parse that text.
+ */
 export function joinFunctions(chapters: readonly Chapter<ScriptFunction>[]): string {
   const text = joinUnderHeadings(chapters);
   const functions = chapters.flatMap((chapter) => chapter.functions);
@@ -118,12 +131,12 @@ export const arrayConstant = /^(?:readonly|declare) -[aA] \w+=\(\n(?: .*\n)*\)$/
 
 /** Removes comments, quoted values and words with digits, so that scripts of one kind compare equal. */
 export function stripValues(text: string): string {
-  return stripText(text.replace(arrayConstant, stripArray));
+  return stripValuesFromText(text.replace(arrayConstant, stripValuesFromArray));
 }
 
-const stripArray = memoize(stripText);
+const stripValuesFromArray = memoize(stripValuesFromText);
 
-function stripText(text: string): string {
+function stripValuesFromText(text: string): string {
   return text
     .replace(/^ *#.*\n/gmu, '')
     .replace(quotedValue, "''")
@@ -136,18 +149,19 @@ function stripText(text: string): string {
 export interface ScriptSummary {
   /** Such as `restore the snapshot on host-1`. */
   readonly title: string;
-  /** The irreversible effects, if any. */
+  /** The script's irreversible effects, or an empty string. */
   readonly lasting: string;
   /** The numbers of the steps in pgEdge's recovery guide that the script performs, such as `2.3`. */
   readonly sections: readonly string[];
 }
 
+/** Reads a script's title, its irreversible effects, and the steps of pgEdge's recovery guide that it performs. */
 export function summarizeScript(script: string): ScriptSummary {
   const text = getGeneratedSection(script);
   const [, title = ''] =
     /^# \S+: (.*?)(?: \((?:guide,|phases?|steps?) [^)]*\))?$/mu.exec(text) ?? [];
   const [, lasting = ''] = /^# Cannot be undone: (.*)$/mu.exec(text) ?? [];
-  // Only leading numbers count: the rest of a step's description may contain addresses and paths.
+  // Take only the numbers at the start of a step's title, because the rest may contain addresses and paths with digits.
   const steps = text.match(/\bstep ['"](?:[1-8]\.[1-4][a-f]?,? )+/gu) ?? [];
   return { title, lasting, sections: steps.join().match(/\d\.\d[a-f]?/gu) ?? [] };
 }

@@ -1,4 +1,4 @@
-// Renders templates as text or HTML. No other module uses Handlebars.
+// Renders templates as text or HTML. No other file uses Handlebars.
 
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -8,7 +8,7 @@ import { memoize } from '../text/memoize.ts';
 import { type Inline, toMarkdown } from './runbook/inline.ts';
 import { sh } from './templates.ts';
 
-/** The Handlebars runtime ships without usable types. */
+/** The Handlebars runtime ships without usable types, so this borrows the types of the full package. */
 const runtime = loaded as unknown as Pick<typeof Handlebars, 'SafeString' | 'template'>;
 
 /** The helpers and the escaping of one output format. */
@@ -34,7 +34,7 @@ const html: Dialect = {
   noEscape: false,
 };
 
-/** Unknown helpers and fields are errors. */
+/** Returns the Handlebars options for an output format. They make unknown helpers and fields errors. */
 function getCompileOptions({ helpers, noEscape }: Dialect): CompileOptions {
   const knownHelpers = Object.fromEntries(Object.keys(helpers).map((name) => [name, true]));
   return { noEscape, knownHelpers, knownHelpersOnly: true, strict: true, preventIndent: true };
@@ -46,22 +46,25 @@ interface Built {
   readonly html: Readonly<Record<string, TemplateSpecification>>;
 }
 
-/** Where `npm run build` writes {@link precompileTemplates}: it exists only next to the built program. */
+/**
+ * The file into which `npm run build` writes the precompiled templates. It does not exist when plan runs from source.
+ */
 export const builtFile = new URL('./prebuilt.js', import.meta.url);
 const built: Built = existsSync(builtFile) ? await import(builtFile.href) : { text: {}, html: {} };
 
-/** Loaded on demand, because the Handlebars compiler doubles the startup time. */
-const compiler = () => createRequire(import.meta.url)('handlebars') as typeof Handlebars;
+/** Loads the Handlebars compiler. This is done on demand, because it doubles the startup time. */
+const loadHandlebarsCompiler = () =>
+  createRequire(import.meta.url)('handlebars') as typeof Handlebars;
 
-/** Returns the source of a module with these templates precompiled. */
+/** Precompiles the templates, and returns them as the source of a JavaScript module. */
 export function precompileTemplates(texts: readonly string[], pages: readonly string[]): string {
-  const { precompile } = compiler();
-  const specifications = (templates: readonly string[], dialect: Dialect) =>
+  const { precompile } = loadHandlebarsCompiler();
+  const precompileAll = (templates: readonly string[], dialect: Dialect) =>
     templates
       .map((each) => `${JSON.stringify(each)}: ${precompile(each, getCompileOptions(dialect))},\n`)
       .join('');
-  return `export const text = {${specifications(texts, text)}};
-export const html = {${specifications(pages, html)}};
+  return `export const text = {${precompileAll(texts, text)}};
+export const html = {${precompileAll(pages, html)}};
 `;
 }
 
@@ -70,22 +73,22 @@ function createRenderer(dialect: Dialect, known: Built['text']) {
   const compiled = memoize((template) => {
     const specification = known[template];
     return specification === undefined
-      ? compiler().compile(template, getCompileOptions(dialect))
+      ? loadHandlebarsCompiler().compile(template, getCompileOptions(dialect))
       : runtime.template(specification);
   });
   return (template: string, view: object) =>
     compiled(template)(new Proxy(view, rejectUnknownFields), { helpers });
 }
 
-/** Renders a template with a view. Throws if the template reads a field that the view does not have. */
+/** Renders a template with the values in `view`. Throws if the template reads a field that `view` does not have. */
 export const render = createRenderer(text, built.text);
 
 /** Like `render`, but escapes every value for HTML. */
 export const renderHtml = createRenderer(html, built.html);
 
 /**
- * Handlebars is strict only about plain placeholders: in a helper argument, `#if` or `#each` it reads a
- * missing field as empty. Here every read of a missing field throws.
+ * Makes every read of a missing field throw. Handlebars' strict mode is not enough: it treats a missing field as empty
+ * in a helper's argument, `#if` and `#each`.
  */
 const rejectUnknownFields: ProxyHandler<object> = {
   get(target, key) {

@@ -20,7 +20,7 @@ export function loadTemplates() {
   return {
     /** The header and own code of each kind of script, without the library functions. */
     scripts: Object.fromEntries(scripts) as Readonly<Record<Role, string>>,
-    /** The layout of a script. */
+    /** The outer template of a script, into which its header, constants, code and functions are inserted. */
     script: read('script.sh.hbs'),
     /** The first lines of every script, which restart it in a clean environment. */
     preamble: read('preamble.sh.hbs'),
@@ -32,8 +32,8 @@ export function loadTemplates() {
       systemd: modules.map(({ bash }) => bash.systemd).join('\n'),
     },
     /**
-     * The files in templates/recover/ are inlined here, because the linker finds the functions that a script needs in
-     * the text of a single template.
+     * The template of recover.sh, with the files of templates/recover/ inlined. It must be a single text, because
+     * link.ts searches that text for the library functions that the script needs.
      */
     recover: read('recover.sh.hbs').replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
       read(`recover/${part}.sh.hbs`),
@@ -64,14 +64,14 @@ export function loadTemplates() {
     runbookPage: read('runbook.html.hbs'),
     runbookStyle: read('runbook.css'),
     manual: listFiles('manual/').map((name) => ({ name, text: read(`manual/${name}`) })),
-    /** The layout of the manual's pages as HTML, and what they add to the runbook's style sheet. */
+    /** The HTML template of the manual's pages, and the CSS that they add to the runbook's style sheet. */
     manualPage: read('manual.html.hbs'),
     manualStyle: read('manual.css'),
     readme: read('readme.md.hbs'),
     review: read('review.md.hbs'),
     audit: read('audit.md.hbs'),
     reviewPage: read('review.html.hbs'),
-    /** The layout of AUDIT.html, and what it and REVIEW.html add to the runbook's style sheet. */
+    /** The template of AUDIT.html, and the extra CSS for AUDIT.html and REVIEW.html. */
     auditPage: read('audit.html.hbs'),
     reviewStyle: read('review.css'),
     reviewScript: read('review.sh'),
@@ -79,8 +79,8 @@ export function loadTemplates() {
 }
 
 /**
- * Quotes a value so that bash reads it literally and ShellCheck accepts it.
- * Throws a TypeError if it is neither a string nor an integer, or contains NUL, which bash cannot hold.
+ * Quotes a value so that bash reads it literally and ShellCheck accepts it. Throws a TypeError unless the value is an
+ * integer or a string without NUL, which bash cannot store.
  */
 export function sh(value: unknown): string {
   if (Number.isSafeInteger(value)) return `'${value}'`;
@@ -92,9 +92,9 @@ export function sh(value: unknown): string {
   return `'${inside}'`;
 }
 
-// Matches the characters that `sh` puts outside single quotes: the quote itself, and those that ShellCheck would report
-// as a likely mistake there, which are a leading ~, $, backticks, typographic quotes and a final backslash.
+// Matches the characters that the function `sh` puts outside single quotes. One is the single quote itself. The others
+// would make ShellCheck warn: a leading ~, $, backticks, typographic quotes and a final backslash.
 const needsEscaping = /^~|'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
 
-/** Matches a value as `sh` quotes it. */
+/** Matches a value that the function `sh` has quoted. */
 export const quotedValue = /'(?:[^']|'\\''|'"[^"]*"')*'/gu;

@@ -11,8 +11,8 @@ import { triageOptions } from './scripts/utility-options.ts';
 import type { Templates } from './templates.ts';
 
 /**
- * The age in hours at which monitoring warns about the last backup. It allows for one missed daily run, or two missed
- * hourly runs.
+ * Monitoring warns when the last backup is this many hours old. That allows for one missed daily backup, or two missed
+ * hourly ones.
  */
 const backupMaxHours = { daily: 48, hourly: 3 };
 
@@ -50,7 +50,10 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
   ];
 }
 
-/** One row for each address. The data directory comes last, because it may contain spaces. */
+/**
+ * Returns a space-separated row for each address of a host, with its URLs. The data directory comes last, because it
+ * may contain spaces.
+ */
 function listEndpoints({ cluster }: Plan, host: Host): readonly string[] {
   return host.addresses.map((address) => {
     const endpoint: Host = { ...host, addresses: [address] };

@@ -12,7 +12,9 @@ interface ConditionalNode {
   readonly conditions: readonly Condition[];
 }
 
-/** The commands and words of a piece of bash, each with the conditions that comments declare for it. */
+/**
+ * Lists the commands and words in a piece of bash, each with the `# When:` and `# Rarely:` conditions that apply to it.
+ */
 export const listConditionalNodes = memoize((code): readonly ConditionalNode[] => {
   const found: ConditionalNode[] = [];
   const visit = (node: Outline, outer: readonly Condition[]): void => {
@@ -27,26 +29,31 @@ export const listConditionalNodes = memoize((code): readonly ConditionalNode[] =
   return found;
 });
 
-/** The words of a piece of bash that could name a function, each with its conditions. */
+/**
+ * Lists the words in a piece of bash that could name a function, each with its `# When:` and `# Rarely:` conditions.
+ */
 const listPossibleCalls = memoize((code) =>
   listConditionalNodes(code).flatMap(({ node, conditions }) =>
     node.kind === 'word' ? listNames(node.text).map((name) => ({ name, conditions })) : [],
   ),
 );
 
-/** The code of every function of a script by its name, both its own functions and those from the library. */
+/** Maps the name of each function in a script to its code. It includes the functions from the library. */
 export type Functions = ReadonlyMap<string, string>;
 
 /**
- * Lists the conditions that a script's own code declares with `# When:`. The library is the same for every plan, and
- * may declare such a condition as rare even though this plan expects it. For example, restoring a backup is rare in
- * general, but expected after the loss of every server.
+ * Lists the conditions that a script's own code declares with `# When:`. They override a `# Rarely:` comment with the
+ * same text in a library function. For example, restoring a backup is rare in general, but expected if the inventory
+ * says that every server is lost.
  */
 export function listExpectedConditions(main: string): readonly string[] {
   return main.match(/(?<=^ *# When: ).*/gmu) ?? [];
 }
 
-/** Returns the functions that some code calls outside the `# Rarely:` branches, in the order of their first call. */
+/**
+ * Returns the functions that the code `start` reaches without entering a `# Rarely:` branch, in the order of their
+ * first call.
+ */
 export function followUsualPath(
   start: string,
   functions: Functions,

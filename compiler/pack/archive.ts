@@ -1,6 +1,6 @@
-// Writes reproducible .tar.gz files. Compression is done in JavaScript, because zlib's output varies
-// between processors and Node releases. A gzip file may consist of many members, so whatever recurs
-// in several files or archives is compressed only once.
+// Writes reproducible .tar.gz files. Compression is done in JavaScript, because zlib's output varies between processors
+// and Node releases. A gzip file may be a series of separately compressed pieces, called members. Text that recurs in
+// several files or archives is therefore compressed only once.
 
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
@@ -13,21 +13,26 @@ export interface Written {
   readonly bytes: number;
 }
 
-/** The tar blocks of one file, as gzip members. */
+/** One file of a tar archive, as a series of separately compressed gzip pieces. */
 export type CompressedEntry = readonly Uint8Array[];
 
 /**
- * Matches the text that many scripts have in common: the arrays of hosts, and everything from the shared functions on.
+ * Matches the text that many scripts have in common: the arrays of hosts, and the shared functions up to the end of the
+ * script.
  */
 const sharedText =
   /^(?:(?:readonly|declare) -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;
 
 /**
- * Shared text that is shorter than this many bytes gets no gzip member of its own, because the overhead would exceed
- * the saving.
+ * The minimum size in bytes at which shared text is compressed separately. For less, gzip's overhead would exceed the
+ * saving.
  */
 const smallestShared = 2048;
 
+/**
+ * Returns a function that compresses one file for a tar archive. It compresses text that several scripts share only
+ * once.
+ */
 export function createCompressor(): (entry: Entry) => CompressedEntry {
   const compressShared = memoize((text) => compress(Buffer.from(text, 'latin1')));
   return (entry) => {
@@ -35,10 +40,11 @@ export function createCompressor(): (entry: Entry) => CompressedEntry {
     if (!entry.path.endsWith('.sh')) return [compress(blocks)];
     const members: Uint8Array[] = [];
     let done = 0;
-    // In latin1, an index into the text is an index into the bytes.
+    // latin1 has one character for each byte, so the offset of a match is also its offset in `blocks`.
     for (const { 0: text, index } of blocks.toString('latin1').matchAll(sharedText)) {
       if (text.length < smallestShared) continue;
-      // Compressing these thousands of small parts takes most of the time, and a higher level gains little.
+      // The text between the shared parts gets the fastest level, 1. There are thousands of such small pieces, and a
+      // higher level gains little.
       members.push(compress(blocks.subarray(done, index), 1), compressShared(text));
       done = index + text.length;
     }
@@ -50,7 +56,7 @@ export function createCompressor(): (entry: Entry) => CompressedEntry {
 
 const lastMember = compress(endOfArchive);
 
-/** Fails if the file already exists. */
+/** Writes the compressed files as one .tar.gz, and returns its checksum and size. Throws if `file` already exists. */
 export function writeArchive(file: string, entries: readonly CompressedEntry[]): Written {
   const hash = createHash('sha256');
   let bytes = 0;

@@ -11,9 +11,13 @@ interface Variant {
   readonly paths: string[];
 }
 
-/** The groups, keyed by the text of their functions and runtime. Thousands of scripts form only a few dozen groups. */
+/**
+ * Groups a bundle's scripts by the text of their shared functions and runtime. Thousands of scripts form only a few
+ * dozen groups.
+ */
 export type SharedCodeIndex = Map<string, Variant>;
 
+/** Adds a script to the group of scripts that have the same shared functions and runtime. */
 export function indexSharedCode(index: SharedCodeIndex, path: string, script: string): void {
   const code = script.slice(getGeneratedSection(script).length);
   const variant = index.get(code) ?? { script, paths: [] };
@@ -21,11 +25,14 @@ export function indexSharedCode(index: SharedCodeIndex, path: string, script: st
   variant.paths.push(path);
 }
 
-/** Reports each version of a function that differs from its most common one. */
+/**
+ * Reports each shared function whose copies differ between scripts. The most common version is taken to be the right
+ * one.
+ */
 export function findDifferingCopies(index: SharedCodeIndex) {
   const versionsByName = new Map<string, Map<string, readonly string[]>>();
   for (const [code, variant] of index) {
-    for (const { name, text } of listPieces(code, variant)) {
+    for (const { name, text } of listSharedFunctions(code, variant)) {
       const versions = versionsByName.get(name) ?? new Map<string, readonly string[]>();
       versionsByName.set(
         name,
@@ -44,9 +51,9 @@ export function findDifferingCopies(index: SharedCodeIndex) {
   });
 }
 
-function listPieces(code: string, { script, paths: [path = ''] }: Variant) {
+function listSharedFunctions(code: string, { script, paths: [path = ''] }: Variant) {
   const { functions, runtime } = splitScript(script);
-  // A script without the shared runtime, such as recover.sh, has its own functions before the shared ones.
+  // A script such as recover.sh defines functions of its own before the shared ones. Only the shared ones are compared.
   if (runtime === '') return extractFunctions(code).functions;
   const name = getScriptRole(path) === 'check' ? `${runtimeName} of the check` : runtimeName;
   return [...functions, { name, text: runtime }];

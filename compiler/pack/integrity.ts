@@ -1,5 +1,5 @@
-// Checks the integrity of a complete or per-host bundle, for `plan verify`, `pack`, `review` and `diff`. review.sh
-// makes the same checks on a host.
+// Checks a bundle's files against their checksums, for `plan verify`, `pack`, `review` and `diff`. The bundle may be
+// complete, or come from one host's archive. review.sh makes the same checks on a host.
 
 import * as z from 'zod';
 import { findOmittedFiles, type Holder, mapHolders, type ScriptHosts } from '../bundle/holders.ts';
@@ -25,16 +25,19 @@ export interface CheckedBundle {
   readonly manifest: string;
   /** The expected checksum of each file. */
   readonly sums: ReadonlyMap<string, string>;
-  /** Null if no plan.json matches its checksum. */
+  /** The cluster's name and hosts from plan.json. Null if plan.json is missing or has the wrong checksum. */
   readonly cluster: z.infer<typeof planObject>['cluster'] | null;
-  /** The host to restore on, if the bundle was compiled for a loss of quorum. */
+  /** The recovery host, if the bundle was compiled during an incident. Otherwise null. */
   readonly recoveryHost: HostId | null;
-  /** Whether the bundle has the layout of releases up to plan/8. */
+  /** Whether the bundle has the layout of earlier releases, up to format plan/8. */
   readonly isEarlier: boolean;
-  /** The plans that match their checksums, as they are stored, by folder. A current bundle has one. */
+  /**
+   * The contents of each plan.json that has the right checksum, by folder. Only bundles of earlier releases have more
+   * than one.
+   */
   readonly plans: ReadonlyMap<string, unknown>;
   readonly holders: ReadonlyMap<string, Holder>;
-  /** The files that a per-host archive leaves out. */
+  /** The files that are left out on purpose, if the bundle comes from one host's archive. */
   readonly omitted: ScriptHosts;
   /** The hosts whose scripts are included, and those whose scripts are omitted. */
   readonly present: readonly HostId[];
@@ -50,7 +53,10 @@ export interface Finding {
   readonly what: string;
 }
 
-/** Fails if there is no usable SHA256SUMS. `name` is the directory or archive, for diagnostics. */
+/**
+ * Compares a bundle's files with its SHA256SUMS, and lists the problems. Fails if SHA256SUMS is missing or invalid. The
+ * argument `name` is the directory or archive to mention in errors.
+ */
 export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle: CheckedBundle }> {
   const { files, texts } = scan;
   const text = texts.get(manifestName) ?? '';
@@ -91,12 +97,12 @@ export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle:
     omitted,
     present: hosts.filter((host) => !leftOut.has(host)),
     absent: hosts.filter((host) => leftOut.has(host)),
-    findings: listFindings(scan, sums, omitted),
+    findings: listIntegrityProblems(scan, sums, omitted),
   };
   return { ok: true, bundle };
 }
 
-function listFindings(
+function listIntegrityProblems(
   { files, rejected, sharedCode }: BundleScan,
   sums: CheckedBundle['sums'],
   omitted: ScriptHosts,
@@ -128,7 +134,7 @@ function listFindings(
   ];
 }
 
-/** The cluster fields that all plan formats share. */
+/** The fields about the cluster that every format of plan.json has. */
 const planObject = z.object({
   cluster: z.object({
     name: id,
@@ -149,7 +155,7 @@ const findingCodes = {
   copy: 'REV005',
 } as const;
 
-/** `file` is the file that the diagnostic points at. */
+/** Converts a problem in a bundle into an error message about the path `file`. */
 export function describeFinding({ kind, what }: Finding, file: string): Diagnostic {
   return problem(findingCodes[kind], file, what);
 }

@@ -11,8 +11,8 @@ export interface Lock {
 }
 
 /**
- * Compares a bundle's bundle.lock with the committed copy. The file ends with a digest of all other files, so a match
- * covers the whole bundle.
+ * Compares a bundle's bundle.lock with the copy in version control. bundle.lock ends with a digest of all other files,
+ * so a match proves that the whole bundle is unchanged.
  */
 export function compareWithLock(
   target: string,

@@ -29,7 +29,7 @@ import { findSupersededArchives, setAside } from './supersede.ts';
 export interface PackRequest {
   /** The output directory. If null, it is next to the bundle, with `-packed` appended to the bundle's name. */
   readonly out: string | null;
-  /** A private key for ssh-keygen, or null. */
+  /** The SSH private key with which to sign the bundle, or null to leave it unsigned. */
   readonly key: string | null;
   readonly progress: (doing: string) => void;
 }
@@ -41,7 +41,9 @@ export interface PackedArchive extends Written {
   readonly address: string | null;
   /** The host's state as the inventory declares it. Null before an incident. */
   readonly hostState: string | null;
-  /** Whether the host should run set-up.sh after unpacking. Setting up backups and monitoring requires quorum. */
+  /**
+   * Whether the host should run set-up.sh after unpacking. False during an incident, because set-up.sh needs quorum.
+   */
   readonly hasSetUp: boolean;
   readonly files: number;
   readonly state: 'written' | 'unchanged';
@@ -49,11 +51,13 @@ export interface PackedArchive extends Written {
 
 export interface Packed {
   readonly directory: string;
-  /** The top-level directory. It includes the digest, so different bundles never mix on a host. */
+  /**
+   * The top-level directory in each archive. Its name includes the bundle's digest, so two bundles never mix on a host.
+   */
   readonly folder: string;
   readonly manifest: string;
   readonly signed: boolean;
-  /** Null before an incident. */
+  /** The recovery host, or null if the bundle was compiled before an incident. */
   readonly recoveryHost: HostId | null;
   readonly archives: readonly PackedArchive[];
   /** The directory to which the archives of an earlier bundle were moved, if there were any. */
@@ -120,31 +124,32 @@ interface Packing extends PackRequest {
   readonly unlisted: ReadonlyMap<string, string>;
 }
 
-/** Stages all archives before publishing any of them. */
+/** Writes all archives to a temporary directory, and moves them into place only when every one is complete. */
 async function writeArchives(packing: Packing): Promise<Report<Packed>> {
   const { out, folder, bundle, cluster, unlisted, progress } = packing;
-  // Stage inside the output directory, which may be a mount point such as a USB stick.
+  // The temporary directory goes inside the output directory. That may be a mount point, such as a USB stick, and a
+  // rename cannot cross file systems.
   const work = openStagingArea(resolve(out, 'archives'));
   try {
     mkdirSync(work.fresh);
-    const selectFiles = indexByHost(await compressFiles(packing));
+    const selectFiles = createFileSelector(await compressFiles(packing));
     const { manifest, recoveryHost } = bundle;
     const canSetUp = recoveryHost === null && bundle.sums.has('set-up.sh');
     const archives: PackedArchive[] = [];
     const staged = new Map<string, string>();
     for (const host of [...cluster.hosts, null]) {
-      const name = `${cluster.name}-${host?.id ?? nameForAll(cluster)}.tar.gz`;
+      const name = `${cluster.name}-${host?.id ?? getCompleteArchiveSuffix(cluster)}.tar.gz`;
       progress(`Packing ${name}`);
       await nextTurn();
-      // The archive of a cluster's only host has every script, so verification treats it as the complete bundle. It
-      // therefore needs every file.
+      // If the cluster has only one host, its archive has every script. Verification then takes that archive for the
+      // complete bundle, so it must have all other files too.
       const files = selectFiles(cluster.hosts.length === 1 ? null : host);
       const [file, draft] = [join(out, name), join(work.fresh, name)];
       const written = writeArchive(
         draft,
         files.map(({ entry }) => entry),
       );
-      const existing = await findEquivalent(file, written, files, packing);
+      const existing = await findEquivalentArchive(file, written, files, packing);
       if (existing === null) staged.set(file, draft);
       archives.push({
         file,
@@ -182,7 +187,7 @@ interface CompressedFile {
   readonly entry: CompressedEntry;
 }
 
-/** Throws if a file has changed since it was verified. */
+/** Reads and compresses every file of the bundle. Throws if a file has changed since it was verified. */
 async function compressFiles({ directory, folder, bundle, unlisted, progress }: Packing) {
   progress('Compressing the files');
   const compress = createCompressor();
@@ -204,8 +209,11 @@ async function compressFiles({ directory, folder, bundle, unlisted, progress }: 
   return files;
 }
 
-/** Returns a function that selects the files of a host, or all of them, in path order. */
-function indexByHost(files: readonly CompressedFile[]) {
+/**
+ * Returns a function that lists the files for one host's archive, sorted by path. Given null, that function lists all
+ * files.
+ */
+function createFileSelector(files: readonly CompressedFile[]) {
   const scriptsOf = new Map<string, CompressedFile[]>();
   for (const file of files) {
     if (file.holder.kind !== 'script') continue;
@@ -214,8 +222,8 @@ function indexByHost(files: readonly CompressedFile[]) {
     scripts.push(file);
   }
   const common = files.filter(({ holder }) => holder.kind === 'everyone');
-  // Servers get the documents of every possible recovery host, because a server may follow any of those runbooks, or
-  // set up monitoring from it.
+  // Bundles of earlier releases have documents for each possible recovery host. Every server gets all of them, because
+  // it may need any of those runbooks or monitoring files.
   const documents = files.filter(({ holder }) => holder.kind === 'document');
   const select = ({ id, mode }: Host) => [
     ...common,
@@ -227,17 +235,17 @@ function indexByHost(files: readonly CompressedFile[]) {
 }
 
 /** Returns the suffix of the complete archive, which is `all` unless a host has that name. */
-function nameForAll({ hosts }: Cluster): string {
+function getCompleteArchiveSuffix({ hosts }: Cluster): string {
   let name = 'all';
   while (hosts.some(({ id }) => id === name)) name += '-hosts';
   return name;
 }
 
 /**
- * Returns an existing archive if it contains the same files. The bytes may differ, because earlier releases compressed
- * differently.
+ * Returns the checksum and size of the archive at `file` if it already contains exactly these files, and otherwise
+ * null. The contents are compared, because earlier releases compressed the same files differently.
  */
-async function findEquivalent(
+async function findEquivalentArchive(
   file: string,
   written: Written,
   files: readonly CompressedFile[],

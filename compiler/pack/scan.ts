@@ -19,13 +19,14 @@ interface ScannedFile {
 
 export interface BundleScan {
   readonly files: ReadonlyMap<string, ScannedFile>;
-  /** SHA256SUMS, its signature and each plan.json, by path. */
+  /** The text of SHA256SUMS, of its signature and of each plan.json, by path. */
   readonly texts: ReadonlyMap<string, string>;
   readonly sharedCode: SharedCodeIndex;
-  /** What cannot be part of a bundle, such as a link, with the reason. */
+  /** Maps each path that a bundle must not contain, such as a link, to the reason. */
   readonly rejected: ReadonlyMap<string, string>;
 }
 
+/** Returns an empty record of a bundle's files, and a function that adds one file to the record. */
 function createScan() {
   const scan = {
     files: new Map<string, ScannedFile>(),
@@ -43,10 +44,13 @@ function createScan() {
   return { scan, add };
 }
 
-/** Does not follow links. Throws if the directory cannot be listed. */
+/**
+ * Records the checksum and mode of each file in a bundle's directory, without following links. Throws if the directory
+ * cannot be listed.
+ */
 export function scanDirectory(directory: string): BundleScan {
   const { scan, add } = createScan();
-  // Return early rather than hash an unrelated tree, such as a home directory.
+  // Without SHA256SUMS this is not a bundle. Return early, to avoid hashing an unrelated tree such as a home directory.
   if (!readdirSync(directory).includes(manifestName)) return scan;
   for (const path of listFiles(directory)) {
     const read = readFileBytes(join(directory, path), limits.file);
@@ -58,7 +62,10 @@ export function scanDirectory(directory: string): BundleScan {
   return scan;
 }
 
-/** Streams an archive without unpacking it. Throws BadArchive if it is not a packed bundle. */
+/**
+ * Records the checksum and mode of each file in an archive, without unpacking it. Throws BadArchive if it is not a
+ * packed bundle.
+ */
 async function scanArchive(file: string): Promise<BundleScan> {
   const { scan, add } = createScan();
   let folder: string | null = null;
@@ -80,7 +87,10 @@ async function scanArchive(file: string): Promise<BundleScan> {
   return scan;
 }
 
-/** Fails unless the target holds only regular files with plain names. */
+/**
+ * Records the checksum and mode of each file in a directory or archive. Fails on a link, a special file or an unsafe
+ * name.
+ */
 export async function scanBundle(
   target: string,
   form: 'directory' | 'archive',

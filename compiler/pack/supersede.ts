@@ -7,8 +7,8 @@ import { checkIntegrity } from './integrity.ts';
 import { scanBundle } from './scan.ts';
 
 /**
- * Lists the cluster's archives in the directory, apart from the current ones. That includes the archive of a
- * host that has left the cluster, but nothing that `plan pack` did not write.
+ * Lists the cluster's outdated archives in a directory: all that are not in `current`. The archive of a host that has
+ * left the cluster is included. Files that `plan pack` did not write are never included.
  */
 export async function findSupersededArchives(
   directory: string,
@@ -31,8 +31,8 @@ async function readClusterName(file: string): Promise<string | undefined> {
 }
 
 /**
- * Moves the files into a new subdirectory, and returns its path. A sibling directory is not used, because it could be
- * on another file system.
+ * Moves the files into a new subdirectory `replaced-N`, and returns its path. A directory outside `directory` would not
+ * do, because it could be on another file system.
  */
 export function setAside(directory: string, files: readonly string[]): string {
   let number = 1;

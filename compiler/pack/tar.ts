@@ -1,4 +1,5 @@
-// Writes reproducible tar entries, and reads an archive that is safe for root to unpack.
+// Writes reproducible tar entries, and reads archives. Reading rejects any archive that would be unsafe for root to
+// unpack.
 
 import { type EntryData, Header, type ParseEvent, Parser, Pax } from 'tar/core/raw';
 
@@ -12,10 +13,10 @@ export interface Entry {
 const block = 512;
 /** Two empty blocks end an archive. */
 export const endOfArchive = Buffer.alloc(2 * block);
-/** Every file has the same time. tar warns about earlier dates than this. */
+/** All files get this modification time, so that archives are reproducible. An earlier date would make tar warn. */
 const mtime = new Date('1980-01-01T00:00:00Z');
 
-/** The blocks of one file. A long path has a pax header before them. */
+/** Encodes one file as tar blocks. A file with a long path gets an extended (pax) header first. */
 export function entryBlocks({ path, mode, bytes }: Entry): Buffer {
   const head = Buffer.alloc(block);
   const header = new Header({
@@ -36,13 +37,13 @@ export function entryBlocks({ path, mode, bytes }: Entry): Buffer {
   ]);
 }
 
-/** Far above the size of a bundle for 1,000 hosts. */
+/** The limits for reading an archive. They are far above the size of a bundle for 1,000 hosts. */
 export const limits = {
   entries: 200_000,
-  /** Bytes of one file, and of all files. */
+  /** The maximum size in bytes of one file, and of all files together. */
   file: 512 * 1024 * 1024,
   all: 16 * 1024 * 1024 * 1024,
-  /** Bytes of a path. */
+  /** The maximum length of a path, in bytes. */
   path: 2048,
 } as const;
 
@@ -60,13 +61,14 @@ export async function readArchive(
   const seen = new Set<string>();
   let total = 0;
   let file = { path: '', mode: 0, parts: [] as Uint8Array[] };
-  for await (const event of parse(source)) {
+  for await (const event of parseTarStream(source)) {
     if (event.type === 'body') file.parts.push(event.data);
     if (event.type === 'entryEnd')
       onFile({ path: file.path, mode: file.mode, bytes: Buffer.concat(file.parts) });
     if (event.type !== 'entry') continue;
     const { path, mode = 0, size } = event.entry;
-    const danger = findDanger(event.entry) ?? (seen.has(path) ? `${path} appears twice` : null);
+    const danger =
+      findReasonToReject(event.entry) ?? (seen.has(path) ? `${path} appears twice` : null);
     if (danger !== null) throw new BadArchive(danger);
     seen.add(path);
     total += size;
@@ -77,11 +79,11 @@ export async function readArchive(
 }
 
 /**
- * Yields the events of the tar library's parser. That parser skips unknown extension headers, and anything after the
- * end of the archive. Either could make tar unpack something other than what was verified, so those bytes are checked
- * here.
+ * Parses a tar stream, and yields the parser's events. The parser skips unknown extension headers, and any data after
+ * the end of the archive. Such bytes could make tar unpack files that were never verified, so this function rejects
+ * them.
  */
-async function* parse(source: AsyncIterable<Buffer>): AsyncGenerator<ParseEvent> {
+async function* parseTarStream(source: AsyncIterable<Buffer>): AsyncGenerator<ParseEvent> {
   const parser = new Parser({ strict: true });
   let recent = Buffer.alloc(0);
   let received = 0;
@@ -96,7 +98,7 @@ async function* parse(source: AsyncIterable<Buffer>): AsyncGenerator<ParseEvent>
     for (let event = readEvent(parser); event !== undefined; event = readEvent(parser)) {
       if (event.type === 'entry') {
         const extensions = readFrom(endOfFile).subarray(0, parser.offset - block - endOfFile);
-        if (!isPlain(event.entry, extensions))
+        if (!hasOnlyExpectedHeaders(event.entry, extensions))
           throw new BadArchive('it is not in the format that plan writes');
       }
       if (event.type === 'entryEnd') endOfFile = parser.offset;
@@ -117,14 +119,17 @@ function readEvent(parser: Parser): ParseEvent | undefined {
   }
 }
 
-/** Whether the entry has no extension, or only a pax header with its path. */
-function isPlain({ path, extended }: EntryData, extensions: Buffer): boolean {
+/** Whether a tar entry has no extension headers, except for a pax header that holds only its path. */
+function hasOnlyExpectedHeaders({ path, extended }: EntryData, extensions: Buffer): boolean {
   if (extended === undefined) return extensions.length === 0;
   return extensions.subarray(block).equals(new Pax({ path }).encode().subarray(block));
 }
 
-/** Returns why an entry is unsafe to unpack, if it is. Run as root, tar applies the entry's path, mode and owner. */
-function findDanger({ type, path, mode = 0, uid, gid, uname, gname }: EntryData) {
+/**
+ * Returns why a tar entry is unsafe to unpack, or null. When root runs tar, it uses the entry's path, mode and owner as
+ * they are.
+ */
+function findReasonToReject({ type, path, mode = 0, uid, gid, uname, gname }: EntryData) {
   if (type !== 'File') return `${JSON.stringify(path)} is not a regular file`;
   if (!isSafePath(path)) return `the path ${JSON.stringify(path)} is not accepted`;
   if (mode !== 0o644 && mode !== 0o755)

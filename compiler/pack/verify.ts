@@ -20,7 +20,7 @@ export interface VerifyRequest {
   readonly digest: string | null;
   /** The committed copy of bundle.lock that the bundle has to match. */
   readonly lock?: Lock;
-  /** Who may have signed it: a file of allowed signers and one of its identities; or null. */
+  /** The expected signer: ssh-keygen's file of allowed signers, and one identity in that file. Null skips the check. */
   readonly signer: { readonly allowed: string; readonly identity: string } | null;
 }
 
@@ -34,7 +34,7 @@ export interface Verified {
   readonly signature: 'valid' | 'not checked' | 'none';
 }
 
-/** Recomputes every sum. Reads an archive without unpacking it. */
+/** Verifies a bundle by recomputing the checksum of every file. An archive is read without being unpacked. */
 export async function verifyBundle(
   target: string,
   request: VerifyRequest,
@@ -49,10 +49,10 @@ export async function verifyBundle(
   if (!checked.ok) return reportCannotRun(checked.diagnostics);
   const { bundle } = checked;
   if (bundle.cluster === null) return reportCannotRun([describeMissingPlan(target)]);
-  const signature = await signatureProblems(target, scan, request);
+  const signature = await listSignatureProblems(target, scan, request);
   if (signature.some(({ code }) => code === 'BUN043')) return reportCannotRun(signature);
   const problems = [
-    ...digestProblems(target, bundle, request),
+    ...listDigestProblems(target, bundle, request),
     ...(request.lock === undefined ? [] : compareWithLock(target, bundle, request.lock)),
     ...signature,
     ...bundle.findings.map((finding) => describeFinding(finding, target)),
@@ -73,7 +73,7 @@ export async function verifyBundle(
   };
 }
 
-function digestProblems(
+function listDigestProblems(
   target: string,
   { manifest }: CheckedBundle,
   { digest }: VerifyRequest,
@@ -83,7 +83,7 @@ function digestProblems(
   return [problem('BUN041', target, what)];
 }
 
-async function signatureProblems(
+async function listSignatureProblems(
   target: string,
   { texts }: BundleScan,
   { signer }: VerifyRequest,

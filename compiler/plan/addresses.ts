@@ -1,4 +1,4 @@
-// The URLs and names that are derived from a host or a plan.
+// Derives URLs from a host's address and ports, and the name of a recovery from plan.json.
 
 import type { Host } from '../cluster/hosts.ts';
 import type { Plan } from './ir.ts';
@@ -7,13 +7,13 @@ import type { Plan } from './ir.ts';
 const swarmPort = 2377;
 
 /** Formats an address for a URL: IPv6 gets brackets. */
-function bracketed(address: string): string {
+function bracketIfIpv6(address: string): string {
   return address.includes(':') ? `[${address}]` : address;
 }
 
 /** Returns the URL of a host's Control Plane API, such as `http://10.0.0.1:3000`. */
 export function apiUrl({ scheme }: Pick<Plan['cluster']['api'], 'scheme'>, host: Host): string {
-  return `${scheme}://${bracketed(host.addresses[0])}:${host.ports.api}`;
+  return `${scheme}://${bracketIfIpv6(host.addresses[0])}:${host.ports.api}`;
 }
 
 /** The curl options for the API's certificates. Empty for plain HTTP. */
@@ -25,22 +25,22 @@ export function apiTls(api: Plan['cluster']['api']): readonly string[] {
 
 /** Returns etcd's client URL on a host, such as `https://10.0.0.1:2379`. The Control Plane's etcd always uses TLS. */
 export function clientUrl(host: Host): string {
-  return `https://${bracketed(host.addresses[0])}:${host.ports.etcdClient}`;
+  return `https://${bracketIfIpv6(host.addresses[0])}:${host.ports.etcdClient}`;
 }
 
 /** Returns etcd's peer URL on a host, such as `https://10.0.0.1:2380`. */
 export function peerUrl(host: Host): string {
-  return `https://${bracketed(host.addresses[0])}:${host.ports.etcdPeer}`;
+  return `https://${bracketIfIpv6(host.addresses[0])}:${host.ports.etcdPeer}`;
 }
 
 /** Returns the address at which other machines join a manager's Swarm, such as `10.0.0.1:2377`. */
 export function swarmAddress(host: Host): string {
-  return `${bracketed(host.addresses[0])}:${swarmPort}`;
+  return `${bracketIfIpv6(host.addresses[0])}:${swarmPort}`;
 }
 
 /**
- * Returns the name of this plan's recoveries on a recovery host. It is the prefix of their directories and of their
- * etcd cluster token.
+ * Returns the name that this bundle gives to recoveries on a recovery host. Each recovery's directory name and etcd
+ * cluster token begin with this name.
  */
 export function runName({ cluster, runDigest }: Plan, recoveryHost: string): string {
   return `${cluster.name}-${recoveryHost}-${runDigest.slice(0, 12)}`;

@@ -1,12 +1,13 @@
-// Decides which destinations the scripts of a plan copy backups to.
+// Decides to which off-host destinations the scripts copy backups.
 
 import { hasTargetPassword } from '../text/passwords.ts';
 import type { Plan } from './ir.ts';
 
 /**
- * Splits the backup destinations into those that get copies and those that are unsafe, which are `withheld`. An
- * inventory with an unsafe destination is rejected, but the plan.json of an earlier release can have one. Its scripts
- * then keep taking local backups, and report that destination.
+ * Returns the rsync and rclone destinations that get copies of backups. A destination is unsafe, and gets none, if it
+ * contains a password or would get unencrypted copies without permission. The field `withheld` then says why.
+ * Validation rejects unsafe destinations, but the plan.json of an earlier release can have one. Its scripts still take
+ * local backups.
  */
 export function selectBackupTargets(before: Plan['cluster']['before']) {
   const isExposed = before.recipients.length === 0 && before.allowUnencrypted !== true;

@@ -1,4 +1,4 @@
-// Builds the plan of an inventory.
+// Builds the contents of plan.json from an inventory.
 
 import { assessQuorum, planRecoveryHost } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
@@ -10,7 +10,10 @@ import { digestInventory, digestRun } from './identity.ts';
 import type { Plan } from './ir.ts';
 import { planScripts, planSteps } from './scripts.ts';
 
-/** Throws if quorum is intact, or if no server can be the recovery host. Validation rejects both cases. */
+/**
+ * Builds the contents of plan.json. Throws if the inventory says that quorum is intact, or if no server can be the
+ * recovery host. Validation rejects such an inventory earlier.
+ */
 export function buildPlan(inventory: Inventory, bundled: readonly BundledTool[] = []): Plan {
   const { recovery, swarm, hosts } = inventory;
   const choice = planRecoveryHost(inventory);

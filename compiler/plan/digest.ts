@@ -13,7 +13,7 @@ export function digestJson(value: unknown): string {
   return sha256(toCanonicalJson(value));
 }
 
-/** Computes the digest of a plan, and adds it. */
+/** Returns the contents of plan.json with the field `digest` set to the hash of all other fields. */
 export function withDigest<Fields extends object>(
   plan: Fields,
 ): Fields & { readonly digest: string } {

@@ -1,6 +1,6 @@
-// The version of the plan format.
+// The version of plan.json's format.
 
-/** Incremented whenever the schema changes. read.ts reads all earlier versions. */
+/** The current format of plan.json. Increment it whenever the schema changes. read.ts reads all earlier formats. */
 export const planFormat = 'plan/9';
 
 /** Parses the number from a format such as `plan/4`, or returns null. */

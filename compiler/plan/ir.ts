@@ -1,4 +1,4 @@
-// The plan's schema and inferred types. A plan is plain JSON, with null for missing values.
+// The schema of plan.json, and the types inferred from it. Missing values are null.
 
 import * as z from 'zod';
 import { absolutePath, id, line, resolvedHost, type ValueOf, word } from '../cluster/hosts.ts';
@@ -16,7 +16,7 @@ import { planFormat } from './format.ts';
 
 const sha256 = line.regex(/^[0-9a-f]{64}$/u);
 
-/** What a script does; `templates/scripts/` has a file for each. */
+/** The kinds of script, called roles. `templates/scripts/` has a template for each. */
 const role = z.enum([
   'check',
   'prepare',
@@ -65,7 +65,7 @@ const stepObject = z.strictObject({
 });
 export type Step = ValueOf<typeof stepObject>;
 
-/** The values every script may use. */
+/** The facts about the cluster that any script may use. */
 const clusterObject = z.strictObject({
   name: id,
   notes: z.string().nullable(),
@@ -76,9 +76,11 @@ const clusterObject = z.strictObject({
   /** Docker's socket on every host. Swarm only. */
   dockerSocket: absolutePath.optional(),
   api: apiObject.unwrap(),
-  /** The backup and monitoring settings. Plans of earlier releases lack them, and get the defaults. */
+  /**
+   * The backup and monitoring settings. A plan.json of an earlier release may lack them, and then gets the defaults.
+   */
   before: beforeObject,
-  /** Server-mode hosts first, then client-mode hosts, each by natural id order. */
+  /** The servers, and then the client hosts. Each group is sorted by ID, with host-2 before host-10. */
   hosts: z.array(resolvedHost).min(1),
 });
 
@@ -88,7 +90,7 @@ const deadlines = settings.deadlines.unwrap().shape;
 
 /** The inventory's recovery settings, with defaults applied. */
 const planRecovery = z.strictObject({
-  /** Null if any server can be the recovery host. */
+  /** The recovery host, or null if any server can be the recovery host. */
   host: id.nullable(),
   chosen: recoveryChosen,
   /** Why this recovery host was chosen, in words, such as `named in the inventory`. */
@@ -101,7 +103,7 @@ const planRecovery = z.strictObject({
   /** The value for etcdutl's --bump-revision, or null to leave the revision as it is. */
   revisionBump: z.int().nullable(),
   rewriteMembership: settings.rewriteMembership.unwrap(),
-  /** For how many seconds phase 3 lets running clients replace their old etcd auth tokens. 0 skips that step. */
+  /** How many seconds phase 3 waits for etcd's running clients to replace their old auth tokens. 0 skips the wait. */
   tokenWindow: settings.tokenWindow.unwrap(),
   rejoin: settings.rejoin.unwrap(),
   restart: settings.restart.unwrap(),
@@ -121,32 +123,34 @@ const planRecovery = z.strictObject({
   toolsDirectory: absolutePath.nullable(),
 });
 
-/** The quorum calculation. */
+/** Which servers vote, how many are needed for quorum, and which are lost. */
 const planQuorum = quorumObject.omit({ alive: true }).extend({
   verdict: quorumObject.shape.verdict.exclude(['kept']),
 });
 
-/** What `plan compile` decides and `plan emit` turns into scripts. */
+/** The schema of plan.json, which `plan compile` writes and `plan emit` turns into scripts. */
 const planObject = z.strictObject({
   format: z.literal(planFormat),
   /** The digest of all other fields. It reveals an edit of plan.json, and identifies a directory as a bundle. */
   digest: sha256,
-  /** The version of plan that compiled it. */
+  /** The release of plan that wrote this file. */
   compiler: line,
-  /** `<cluster>-<recovery host>`, or only the cluster if any server can be the recovery host. */
+  /**
+   * The bundle's name: `<cluster>-<recovery host>`, or just the cluster's name if any server can be the recovery host.
+   */
   name: id,
   /**
-   * The digest of the parsed inventory, with defaults filled in and hosts sorted, so reformatting the file does not
-   * change it. Notes and zones are not part of it.
+   * The digest of the inventory, without its notes and zones. Defaults are filled in and hosts are sorted first, so
+   * reformatting the file does not change the digest.
    */
   inventory: sha256,
-  /** Names the directories of this plan's recoveries on the hosts. */
+  /** A digest of the inventory that is part of the name of each recovery's directory on the hosts. */
   runDigest: sha256,
   cluster: clusterObject,
   recovery: planRecovery,
   quorum: planQuorum,
   scripts: z.array(scriptObject).min(1),
-  /** In the order of execution. */
+  /** The steps of a recovery, in the order of execution. */
   steps: z.array(stepObject).min(1),
   /** The bundled tools, if any. */
   tools: bundledTools.optional(),

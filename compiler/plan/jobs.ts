@@ -1,16 +1,22 @@
-// Says where each kind of script (a job) is in a bundle, and on which host it runs. The number in a script's name is
-// the phase of pgEdge's guide, so editing the inventory never renames a script.
+// Lists each kind of script (a job), with its path in a bundle and the host on which it runs. The number in a script's
+// name is a phase of pgEdge's recovery guide. It is fixed, so editing the inventory never renames a script.
 
 import type { HostMode } from '../cluster/hosts.ts';
 import type { Role } from './ir.ts';
 
 export interface Job {
-  /** The script's path in the folder of each host of that mode, or in the bundle if `folder` is null. */
+  /**
+   * The script's path. If `folder` is `server` or `client`, each such host has a copy in its own folder. Otherwise the
+   * bundle has one copy.
+   */
   readonly file: string;
   readonly folder: HostMode | null;
-  /** `target` is the host that the script acts on. */
+  /**
+   * Where the script runs. `target` means the host that the script acts on, and `server` and `host` mean any such
+   * machine.
+   */
   readonly runsOn: 'recovery host' | 'target' | 'server' | 'host';
-  /** Set if only one orchestrator has this job. */
+  /** The only orchestrator that has this script. Unset if both have it. */
   readonly only?: 'swarm' | 'systemd';
 }
 
@@ -40,7 +46,8 @@ export const jobs: Readonly<Record<Role, Job>> = {
   're-add': { file: 'databases/re-add.sh', folder: null, runsOn: 'recovery host' },
   promote: { file: 'databases/promote.sh', folder: null, runsOn: 'host' },
   repair: { file: 'databases/repair.sh', folder: null, runsOn: 'host' },
-  // On systemd, Postgres accepts its superuser only from the database's own hosts, so this check has to run there.
+  // On systemd, Postgres accepts its superuser only from the database's own hosts. This script verifies a database from
+  // one of those hosts.
   'verify-databases': {
     file: 'databases/verify-databases.sh',
     folder: null,
@@ -56,17 +63,23 @@ export function getScriptPath(role: Role, host: string): string {
   return folder === null ? file : `${host}/${file}`;
 }
 
-/** Returns a name such as `prepare` or `backup`, which is also that of the job's template. */
+/** Returns the short name of a kind of script, such as `prepare` or `backup`. Its template has the same name. */
 export function getJobName(role: Role): string {
   return jobs[role].file.replace(/^(?:\w+\/|\d-)|\.sh$/gu, '');
 }
 
-/** Returns the host whose folder has this file, if it is a script. bundle.sh applies the same rule. */
+/**
+ * Returns the host for a script path such as `host-1/1-prepare.sh`, and undefined for any other path. bundle.sh applies
+ * the same rule.
+ */
 export function getScriptHost(path: string): string | undefined {
   return /^([a-z0-9-]+)\/[1-8]-[a-z-]+\.sh$/u.exec(path)?.[1];
 }
 
-/** Returns the role of the script at this path, or undefined if it has none, like triage.sh and recover.sh. */
+/**
+ * Returns which kind of script is at this path. Returns undefined for scripts that `jobs` does not list, such as
+ * triage.sh and recover.sh.
+ */
 export function getScriptRole(path: string): Role | undefined {
   return roles.find((role) => getScriptPath(role, getScriptHost(path) ?? '') === path);
 }

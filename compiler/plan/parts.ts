@@ -1,5 +1,5 @@
-// Groups the scripts into parts, such as promotion or rollback. An auditor can sign each part separately, and
-// recover.sh prints the title of a part before it runs a script of that part.
+// Groups the scripts by purpose into parts, such as promotion or rollback. An auditor can sign each part separately.
+// Before recover.sh runs a script, it prints the title of the script's part.
 
 import type { Role } from './ir.ts';
 
@@ -44,6 +44,7 @@ export const partOfRole: Readonly<Record<Role, PartName>> = {
   'install-timer': 'backups',
 };
 
+/** Returns the title of a group of scripts. "Row repair" becomes "Row comparison" if the inventory forbids repairs. */
 export function getPartTitle(part: PartName, repairsRows: boolean): string {
   return part === 'repair' && !repairsRows ? 'Row comparison' : partTitles[part];
 }
@@ -51,8 +52,9 @@ export function getPartTitle(part: PartName, repairsRows: boolean): string {
 const rejoiningRoles: readonly Role[] = ['reattach', 'client-swarm', 'client-restart', 'clients'];
 
 /**
- * Returns the title that recover.sh prints before a script. The audit lists the scripts that rejoin hosts under
- * restoring quorum, but they run after quorum is back, so they get a title of their own.
+ * Returns the title that recover.sh prints before a script. It is usually the title under which the audit lists the
+ * script. Scripts that rejoin hosts are the exception: "Restoring quorum" would mislead, because quorum is back by
+ * then.
  */
 export function getPrintedTitle(role: Role, repairsRows: boolean): string {
   if (rejoiningRoles.includes(role)) return 'Rejoining hosts';

@@ -1,4 +1,4 @@
-// Reads a plan.json of any release, and rebuilds the plan from its values.
+// Reads a plan.json of any release. It extracts the inventory's values from the file, and compiles them again.
 
 import {
   createDiagnostic,
@@ -18,13 +18,13 @@ import { formatNumber, planFormat } from './format.ts';
 import type { Plan } from './ir.ts';
 import { parseStoredInventory, reconstructInventory } from './source.ts';
 
-/** A plan, or at least one error. */
+/** The result of reading a plan.json: its contents, or at least one error. */
 export type ReadPlan =
   | { readonly ok: true; readonly plan: Plan }
   | { readonly ok: false; readonly diagnostics: readonly Diagnostic[] };
 
 /**
- * Reads a plan. Its list of scripts is not trusted, but rebuilt from the inventory values in it.
+ * Parses a plan.json. The file's list of scripts is not trusted, and is rebuilt from the inventory values in the file.
  * Invalid input is reported, never thrown.
  */
 export function readPlan(text: string, file: string): ReadPlan {
@@ -61,18 +61,20 @@ export function readPlan(text: string, file: string): ReadPlan {
   }
   const plan = buildPlan(parsed.inventory, tools.data);
   if (plan.recovery.host !== asRecord(upgradePlan(given).recovery).host)
-    return rejectPlan('PLAN007', file, describeEdit('recovery.host'));
+    return rejectPlan('PLAN007', file, describeEditedField('recovery.host'));
   const isOwn = given.format === planFormat && given.compiler === getRelease();
   return isOwn && plan.digest !== digest
     ? rejectPlan(
         'PLAN007',
         file,
-        ...listDifferences({ ...given, digest: null }, { ...plan, digest: null }).map(describeEdit),
+        ...listDifferences({ ...given, digest: null }, { ...plan, digest: null }).map(
+          describeEditedField,
+        ),
       )
     : { ok: true, plan };
 }
 
-function describeEdit(place: string): string {
+function describeEditedField(place: string): string {
   return `${truncate(place)} is not what this compiler makes of the values in the plan`;
 }
 

@@ -1,5 +1,5 @@
-// The schema of the restore plan, which check.sh writes during an incident and phases 1 to 4 apply. plan-restore.jq
-// computes the rest of a restore plan from its `facts` field. It is unrelated to a bundle's plan.json.
+// The schema of the restore plan, which is unrelated to a bundle's plan.json. check.sh writes the restore plan during
+// an incident, and phases 1 to 4 apply it. plan-restore.jq computes all other fields from the field `facts`.
 
 import * as z from 'zod';
 
@@ -100,6 +100,10 @@ const facts = z.strictObject({
     .describe('The Swarm, or else systemd.'),
 });
 
+/**
+ * Builds the schema for some kinds of effect that a restore plan predicts. `fields` are the extra fields of those
+ * kinds.
+ */
 const effect = <const Kinds extends readonly string[], Fields extends z.ZodRawShape>(
   kinds: Kinds,
   fields: Fields,

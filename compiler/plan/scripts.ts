@@ -5,6 +5,7 @@ import type { Inventory } from '../inventory/schema.ts';
 import type { Role, Script, Step } from './ir.ts';
 import { getScriptPath, jobs, roles } from './jobs.ts';
 
+/** Lists the scripts that the bundle for this inventory contains. */
 export function planScripts({ hosts, orchestrator, recovery }: Inventory): readonly Script[] {
   const hasClients = hosts.some(({ mode }) => mode === 'client');
   const isNeeded = (role: Role) => {
@@ -22,10 +23,10 @@ export function planScripts({ hosts, orchestrator, recovery }: Inventory): reado
 }
 
 /**
- * Lists the steps of a recovery in order. `chosen` is the recovery host, unless any server can be that.
- *
- * The Control Plane finishes a database update only when all of that database's hosts are up. Removing a host updates
- * its databases, so the surviving hosts are reattached first. New machines join after the removals.
+ * Lists the steps of a recovery in order. The argument `chosen` is the recovery host, or undefined if any server can be
+ * the recovery host.
+ * Surviving hosts are reattached before lost hosts are removed. A removal updates databases, and the Control Plane
+ * finishes an update only when all of the database's hosts are up. New machines join after the removals.
  */
 export function planSteps(
   { hosts, orchestrator, recovery: { rejoin } }: Inventory,
@@ -38,13 +39,13 @@ export function planSteps(
   const guide = rejoin === 'guide';
   const swarm = orchestrator === 'swarm';
   const newSwarm = swarm && chosen?.state === 'replaced';
-  /** Whether the plan expects to remove this host from the cluster, rather than to reattach it. */
+  /** Whether the recovery is expected to remove this host from the cluster, rather than to reattach it. */
   const isRemoved = (host: Host) => !hasDisk(host) || (guide && host.mode === 'server');
   return [
     ...(['prepare', 'restore', 'rewrite', 'start'] as const).map((role) => step(role, null)),
     // With `rejoin: guide`, servers are removed and joined again, as in pgEdge's guide, instead of being reattached.
     ...(guide ? [] : servers.filter(hasDisk)).map((host) => step('reattach', host)),
-    // With Swarm, phase 4 restarts the client hosts remotely.
+    // Client hosts need a restart step only on systemd. On Swarm, phase 4 restarts them remotely.
     ...(swarm ? [] : intactClients).map((host) => step('client-restart', host)),
     ...others.map((host) => step('remove', host, isRemoved(host))),
     ...servers.filter(mayReturn).map((host) => step('join', host, isRemoved(host))),
@@ -55,10 +56,11 @@ export function planSteps(
         step('client-clear', host, isRemoved(host)),
         step('client-join', host, isRemoved(host)),
       ]),
-    // Phase 1 may have to create a new Swarm even if the inventory does not expect that. Client hosts must then join it.
+    // Phase 1 may unexpectedly have to create an empty Swarm. These optional steps then let the client hosts join that
+    // Swarm.
     ...(swarm && !newSwarm ? intactClients : []).map((host) => step('client-swarm', host, false)),
     ...(intactClients.length > 0 ? [step('clients', null)] : []),
-    // One run of this script re-adds the database nodes of all hosts, so it has no target.
+    // One run of re-add.sh adds back the database nodes of all hosts, so the step names no host.
     step('re-add', null, false),
     step('verify', null),
   ];

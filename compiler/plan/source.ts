@@ -1,4 +1,4 @@
-// Reconstructs the inventory that a plan of any release was compiled from.
+// Reconstructs the inventory from which a plan.json of any release was compiled.
 
 import { namedBecause } from '../cluster/quorum.ts';
 import { upgradePlan } from '../earlier/plans.ts';
@@ -8,8 +8,8 @@ import { toCanonicalJson } from './digest.ts';
 import type { Plan } from './ir.ts';
 
 /**
- * Reconstructs an inventory from a plan. Every release stores the values under `cluster` and
- * `recovery`. Settings that an older release lacks get their defaults.
+ * Reconstructs the inventory's JSON text from a plan.json. Every release stores the inventory's values under `cluster`
+ * and `recovery`. Settings that an older release lacks get their defaults.
  */
 export function reconstructInventory(plan: unknown): string {
   const { cluster, recovery } = upgradePlan(asRecord(plan));
@@ -37,8 +37,8 @@ export function reconstructInventory(plan: unknown): string {
 }
 
 /**
- * Parses the inventory of a stored plan.json. An unsafe backup destination is not an error here, because the scripts do
- * not use it: see selectBackupTargets.
+ * Parses an inventory that was reconstructed from a plan.json. An unsafe backup destination is not an error here,
+ * because selectBackupTargets keeps the scripts from using it.
  */
 export function parseStoredInventory(
   text: string,
@@ -48,7 +48,10 @@ export function parseStoredInventory(
   return parseInventory(text, file, lost, new Set(['INV058', 'INV071'] as const));
 }
 
-/** Whether a plan was compiled from the inventory of this text, perhaps with `--lost`. */
+/**
+ * Whether a plan.json was compiled from the inventory in `text`. Hosts that were named with `--lost` make no
+ * difference.
+ */
 export function isCompiledFrom(plan: Plan, text: string, file: string): boolean {
   const lost = plan.cluster.hosts.filter(({ state }) => state === 'lost').map(({ id }) => id);
   const [parsed, own] = [

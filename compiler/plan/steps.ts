@@ -1,4 +1,4 @@
-// Turns the steps of a plan into the commands of a recovery on one server.
+// Turns the steps in plan.json into the commands to run for a given recovery host.
 
 import type { Plan, Step } from './ir.ts';
 import { getScriptPath, jobs } from './jobs.ts';
@@ -12,13 +12,14 @@ export interface Command extends Step {
   readonly options: readonly string[];
 }
 
-/** The servers on which this plan can restore quorum. */
+/** Returns the servers that this bundle can use as the recovery host. */
 export function listRecoveryHosts({ recovery, quorum }: Plan): readonly string[] {
   return recovery.host === null ? quorum.servers : [recovery.host];
 }
 
 /**
- * Returns the recovery host. If any server can be that host, returns the first, which documents use as their example.
+ * Returns the recovery host. If the bundle works with any server, returns the first server, which the documents use as
+ * their example.
  */
 export function getFirstRecoveryHost(plan: Plan): string {
   return listRecoveryHosts(plan)[0] as string;

@@ -1,4 +1,4 @@
-// Renders AUDIT.html, which is AUDIT.md and the code that it links to in one file, without JavaScript. Element ids
+// Renders AUDIT.html: one page without JavaScript that holds AUDIT.md and all the code that it links to. Element IDs
 // and line numbers are relative to each function, so editing one function changes only that function's markup.
 
 import { createLocator } from '../emit/changes/list.ts';
@@ -10,15 +10,21 @@ import { memoize } from '../text/memoize.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
 import { locateSections } from './sections.ts';
 
-/** The pane that a link opens. It shows a script's own code, the shared runtime, or functions of one library module. */
+/**
+ * A pane of code that a link opens. It shows a script's own code, the shared runtime, or functions of one library
+ * folder.
+ */
 interface Panel {
   readonly title: string;
-  /** The introduction of the library module that the code belongs to, if any. */
+  /** The introduction of the library folder that the code comes from, or an empty string. */
   readonly introduction: string;
   readonly pieces: readonly Piece[];
 }
 
-/** `scripts` has the text of every script that the Markdown links to. */
+/**
+ * Renders AUDIT.html from the audit's Markdown. The argument `scripts` has the text of every script that the Markdown
+ * links to.
+ */
 export function emitAuditHtml(
   title: string,
   markdown: string,
@@ -26,7 +32,7 @@ export function emitAuditHtml(
   parts: readonly PartCode[],
   templates: Templates,
 ): string {
-  const panels = listPanels(parts);
+  const panels = listCodePanels(parts);
   const shared = new Set(panels.flatMap(({ pieces }) => pieces.map(({ name }) => name)));
   const mainSections = new Map<string, Piece>();
   const targets = new Set<string>();
@@ -48,7 +54,7 @@ export function emitAuditHtml(
   }
 
   const scriptLink = /<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu;
-  // Converting the links fills `mainSections` and `targets`, so it comes before the panels.
+  // The links must be converted before the panels are built, because linkToCode fills `mainSections` and `targets`.
   const audit = { html: convertPage(markdown).replace(scriptLink, linkToCode) };
   const mainPanels = [...mainSections].map(([path, piece]) => ({
     title: `Main section of ${path}`,
@@ -67,13 +73,13 @@ export function emitAuditHtml(
       pieces: pieces.map((piece, index) => ({
         id: getLineId(piece.name, 1),
         heading: piece.file === pieces[index - 1]?.file ? '' : piece.file,
-        code: { html: formatCode(piece, shared, targets) },
+        code: { html: formatCodeAsHtml(piece, shared, targets) },
       })),
     })),
   });
 }
 
-function listPanels(parts: readonly PartCode[]): Panel[] {
+function listCodePanels(parts: readonly PartCode[]): Panel[] {
   const list = ({ unheaded, modules }: CodePart, scope: string) => [
     ...unheaded.map((piece) => ({ title: `The ${piece.name}`, introduction: '', pieces: [piece] })),
     ...modules.map(({ number, title, introduction, functions }) => ({
@@ -88,13 +94,18 @@ function listPanels(parts: readonly PartCode[]): Panel[] {
   ]);
 }
 
-/** The leading underscore keeps the id of a function from colliding with that of a heading. */
+/**
+ * Returns the HTML ID of a line of a function. The leading underscore prevents a collision with the ID of a heading.
+ */
 function getLineId(name: string, line: number): string {
   return line === 1 ? `_${name}` : `_${name}-${line}`;
 }
 
-/** Splits a line of bash into a list that alternates between escaped text and words that may be function calls. */
-const splitCode = memoize((line) => {
+/**
+ * Splits a line of bash at the words that may be function calls. Even entries are HTML-escaped text, and odd entries
+ * are those words.
+ */
+const splitAtPossibleCalls = memoize((line) => {
   const parts = [''];
   // Quoted text and comments are matched only so that their words are skipped.
   for (const part of line.split(/((?<![\w$'"{-])[a-z]\w+(?![\w='"-])|'[^']*'|(?<!\S)#.*)/u)) {
@@ -104,8 +115,11 @@ const splitCode = memoize((line) => {
   return parts;
 });
 
-/** Marks the lines that are linked to, and links each call to its function. The style sheet numbers the lines. */
-function formatCode(
+/**
+ * Formats code as HTML. Each call links to its function, and each line that a link leads to is marked. The style sheet
+ * adds line numbers.
+ */
+function formatCodeAsHtml(
   { name, text }: Piece,
   shared: ReadonlySet<string>,
   targets: ReadonlySet<string>,
@@ -115,7 +129,7 @@ function formatCode(
       ? `<a href="#${getLineId(word, 1)}">${word}</a>`
       : word;
   const formatLine = (line: string, index: number) => {
-    const html = splitCode(line)
+    const html = splitAtPossibleCalls(line)
       .map((part, at) => (at % 2 === 0 ? part : linkCall(part)))
       .join('');
     const id = getLineId(name, index + 1);

@@ -37,9 +37,10 @@ interface Review {
 
 type ListedChange = SummaryChange & { readonly path: string };
 
+/** Returns the values that the template of AUDIT.md reads. */
 export function buildAuditView(review: Review) {
   const total = (share: 'usual' | 'rest') =>
-    formatCount(review.parts.reduce((sum, part) => sum + part[share].lines, 0));
+    formatWithCommas(review.parts.reduce((sum, part) => sum + part[share].lines, 0));
   const findPath = (role: Role) =>
     review.examples.find((example) => example.role === role)?.path ?? '';
   const paths = {
@@ -58,18 +59,21 @@ export function buildAuditView(review: Review) {
     hasStartGuards: planView.swarm && planView.hasReturningServers,
     usualTotal: total('usual'),
     otherTotal: total('rest'),
-    parts: listPartsWithCode(review).map((part) => ({
-      ...describePart(part.part, review),
-      ...describeCode(part),
+    parts: listNonEmptyAuditParts(review).map((part) => ({
+      ...describeAuditPart(part.part, review),
+      ...describeCodeToRead(part),
     })),
   };
 }
 
-function listPartsWithCode({ parts }: Review): readonly PartCode[] {
+function listNonEmptyAuditParts({ parts }: Review): readonly PartCode[] {
   return parts.filter(({ rest, usual }) => rest.lines + usual.lines > 0);
 }
 
-function describePart(part: ReviewPart, review: Review) {
+/**
+ * Returns what the audit shows for one group of scripts, such as promotion: its changes, preflight checks and steps.
+ */
+function describeAuditPart(part: ReviewPart, review: Review) {
   const isHere = ({ path }: { readonly path: string }) => getPartOf(path) === part.name;
   const examples = review.examples.filter(isHere);
   const usualScripts = review.summary.usual.filter(isHere);
@@ -127,7 +131,10 @@ function linkToChange({ path, place, command }: Pick<ListedChange, 'path' | 'pla
   return { command: [code(command)], link: `${path}#${place.replace(':', '-')}` };
 }
 
-/** Lists each preflight check once, and names the scripts that run it unless all of them do. */
+/**
+ * Lists each preflight check once, with the scripts that run it. The list of scripts is empty if all of them run the
+ * check.
+ */
 function describeChecks(examples: readonly PlanExample[], { scripts }: Review) {
   const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
   for (const { path, role } of examples) {
@@ -157,16 +164,19 @@ function describeSteps(examples: readonly PlanExample[], { emitter, scripts }: R
   }));
 }
 
-function formatCount(lines: number): string {
+function formatWithCommas(lines: number): string {
   return String(lines).replace(/\B(?=(?:\d{3})+$)/gu, ',');
 }
 
-function describeCode({ usual, rest, borrowsFrom }: PartCode) {
+/** Returns the audit's list of the code to read for one group of scripts, with line counts. */
+function describeCodeToRead({ usual, rest, borrowsFrom }: PartCode) {
   const describePortion = (code: CodePart, caption: string) =>
-    code.lines === 0 ? [] : { caption, kinds: describeKinds(code), items: describeFunctions(code) };
+    code.lines === 0
+      ? []
+      : { caption, kinds: describeScriptKinds(code), items: describeFunctions(code) };
   return {
-    usualLines: formatCount(usual.lines),
-    otherLines: formatCount(rest.lines),
+    usualLines: formatWithCommas(usual.lines),
+    otherLines: formatWithCommas(rest.lines),
     borrowsFrom: borrowsFrom.map(({ title }) => ({ title, anchor: toAnchor(title) })),
     portions: [
       describePortion(usual, 'In the usual recovery:'),
@@ -175,7 +185,8 @@ function describeCode({ usual, rest, borrowsFrom }: PartCode) {
   };
 }
 
-function describeKinds({ kinds }: CodePart) {
+/** Returns one entry for each kind of script, with the path of an example and the length of its own code. */
+function describeScriptKinds({ kinds }: CodePart) {
   return kinds.map(({ paths: [path = '', ...others], title, own }) => ({
     path,
     title: [title],
@@ -184,6 +195,7 @@ function describeKinds({ kinds }: CodePart) {
   }));
 }
 
+/** Returns one entry for the shared runtime and for each library folder, with a link and a line count. */
 function describeFunctions({ unheaded, modules }: CodePart) {
   const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
   return [

@@ -7,28 +7,28 @@ import { listCommands } from './paths.ts';
 interface Check {
   /** The name of the function that performs the check. */
   readonly name: string;
-  /** What follows "Exits unless" in its comment. Empty if the comment has no such sentence. */
+  /** The words after "Exits unless" in the function's comment. Empty if the comment has no such sentence. */
   readonly requirement: string;
 }
 
 /**
- * Lists the functions that `preflight` calls and that can stop the script, including `preflight` itself if it calls
- * `die`.
+ * Lists a script's preflight checks: the functions that `preflight` calls and that can stop the script. `preflight`
+ * itself is listed too if it calls `die`.
  */
 export function listChecks(functions: Functions): readonly Check[] {
   const called = listCommands('preflight', functions).map(({ program }) =>
     program === 'die' ? 'preflight' : program,
   );
   return [...new Set(called)]
-    .map((name) => ({ name, requirement: readRequirement(functions.get(name) ?? '') }))
-    .filter(({ name, requirement }) => requirement !== '' || canRefuse(name, functions));
+    .map((name) => ({ name, requirement: readExitsUnlessClause(functions.get(name) ?? '') }))
+    .filter(({ name, requirement }) => requirement !== '' || canStopScript(name, functions));
 }
 
 /**
- * Whether a function can refuse to continue. Exit status 75 does not count, because it only means that a read has
- * failed, which is not a requirement that a reviewer needs to know.
+ * Whether a function can stop the script because a requirement is not met. Exit status 75 does not count, because it
+ * only means that a read has failed.
  */
-function canRefuse(name: string, functions: Functions): boolean {
+function canStopScript(name: string, functions: Functions): boolean {
   return (
     name.startsWith('require_') ||
     listCommands(name, functions).some(
@@ -38,7 +38,7 @@ function canRefuse(name: string, functions: Functions): boolean {
   );
 }
 
-function readRequirement(code: string): string {
+function readExitsUnlessClause(code: string): string {
   const comment = /^(?:#.*\n)*/u.exec(code)?.[0].replace(/^# ?/gmu, '').replaceAll('\n', ' ');
   return /^Exits unless (.*?)\. /u.exec(comment ?? '')?.[1] ?? '';
 }

@@ -1,4 +1,4 @@
-// The values that review.md.hbs reads: what a colleague needs to sign for one cluster.
+// Builds the values for the template of REVIEW.md, the document that a colleague signs to approve one cluster's bundle.
 
 import type { Host } from '../cluster/hosts.ts';
 import { assessPlacement, type ZoneLoss } from '../cluster/zones.ts';
@@ -13,8 +13,8 @@ import { toolPath } from '../tools/tool.ts';
 import { abbreviateList } from './summary.ts';
 
 /**
- * The settings that the review does not list: its table of hosts shows the state, data directory and zone, and the
- * runbook shows the notes and the reason for the recovery host.
+ * Matches the settings that the review's list omits because they are shown elsewhere. The table of hosts shows the
+ * state, data directory and zone. The runbook shows the notes, and why the recovery host was chosen.
  */
 const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory|zone)$|notes$|^recovery\.because$/u;
 

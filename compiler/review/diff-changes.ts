@@ -2,9 +2,9 @@
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 
-/** A declared change that only the old script or only the new script has. */
+/** An entry in a script's list of changes that only the old version or only the new version has. */
 export interface ListEdit {
-  /** The function of the step that makes the change. */
+  /** The name of the bash function for the step that makes the change. */
   readonly name: string;
   readonly before: string | null;
   readonly after: string | null;
@@ -19,10 +19,10 @@ export function diffChangeLists(
   now: string | null,
 ): readonly ListEdit[] | null {
   const [before, after] = [old, now].map((text) => (text === null ? [] : readChangeList(text)));
-  // Scripts of early releases have no list of changes. That does not mean that they change nothing, so no comparison is
-  // possible.
+  // Scripts of early releases make changes without listing them. A missing list therefore cannot be treated as an empty
+  // list.
   if (before === undefined || after === undefined) return null;
-  const [oldSteps, newSteps] = [indexByText(before), indexByText(after)];
+  const [oldSteps, newSteps] = [mapChangesToSteps(before), mapChangesToSteps(after)];
   return [
     ...[...oldSteps]
       .filter(([text]) => !newSteps.has(text))
@@ -33,7 +33,7 @@ export function diffChangeLists(
   ];
 }
 
-function indexByText(changes: readonly Change[]): ReadonlyMap<string, string> {
+function mapChangesToSteps(changes: readonly Change[]): ReadonlyMap<string, string> {
   return new Map(changes.map((change) => [describeChange(change), change.step.name]));
 }
 

@@ -16,15 +16,15 @@ import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
 /** The old or the new bundle in `plan diff`. Scripts are read one at a time. */
 export interface DiffInput {
-  /** The plan as it is stored, so that any format can be compared. */
+  /** The contents of plan.json, without validation, so that files of any format can be compared. */
   readonly plan: unknown;
-  /** The text of each script by its path; null if it cannot be read. */
+  /** Maps each script's path to a function that reads the script. That function returns null if reading fails. */
   readonly scripts: ReadonlyMap<string, () => string | null>;
-  /** The digest of every other file by its path; null for a plan.json alone. */
+  /** Maps the path of each remaining file to its digest. Null if the input is only a plan.json, and not a bundle. */
   readonly files: ReadonlyMap<string, string> | null;
-  /** Hosts whose scripts are omitted from this per-host archive. */
+  /** The hosts whose scripts are left out, if the bundle comes from one host's archive. */
   readonly absent: readonly string[];
-  /** The files that a per-host archive leaves out. */
+  /** The files that are left out on purpose, if the bundle comes from one host's archive. */
   readonly omitted: ReadonlySet<string>;
 }
 
@@ -50,14 +50,14 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
 }
 
 /**
- * Reads every file in the directory, even one that SHA256SUMS does not list, because an operator could run an extra
- * script by mistake.
+ * Collects a bundle's files for comparison. Files that SHA256SUMS does not list are included, because an operator could
+ * run an extra script by mistake.
  */
 function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
   const { directory, scan, absent } = bundle;
   const [planPath = 'plan.json'] = listEarlierPlanPaths(scan.texts.keys());
   const plan = tryParseJson(scan.texts.get(planPath) ?? '');
-  if (!isObject(plan)) return fail(notJson(join(directory, planPath)));
+  if (!isObject(plan)) return fail(describeInvalidJson(join(directory, planPath)));
   const scripts = new Map<string, () => string | null>();
   const files = new Map([...scan.rejected.keys()].map((path) => [path, 'not a regular file']));
   for (const path of new Set([...bundle.sums.keys(), ...scan.files.keys()])) {
@@ -73,7 +73,7 @@ function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
   return { ok: true, input: { plan: upgradePlan(plan), scripts, files, absent, omitted } };
 }
 
-function notJson(file: string): Diagnostic {
+function describeInvalidJson(file: string): Diagnostic {
   return createDiagnostic('PLAN001', file, {
     what: `${file} is not JSON`,
     why: 'The plan of the bundle cannot be compared.',

@@ -17,19 +17,20 @@ import { abbreviateList } from './summary.ts';
 export interface DiffSummary {
   /** One line for each changed setting, followed by indented lines with its effects. */
   readonly inventory: readonly string[];
-  /** The bundles, `old` or `new`, whose code is not exactly what this release generates from their plan.json. */
+  /** Names the bundles (`old`, `new`) whose code differs from what this release generates from their plan.json. */
   readonly foreign: readonly string[];
 }
 
 export function summarizeDiff(old: DiffInput, now: DiffInput): DiffSummary {
   const [before, after] = [old, now].map(({ plan }) => readInventory(plan));
-  const tools = listTools(old) === listTools(now) ? [] : ['the bundled tools have changed'];
+  const tools =
+    joinToolDigests(old) === joinToolDigests(now) ? [] : ['the bundled tools have changed'];
   return {
     inventory:
       before && after
-        ? [...describeChanges(before, after), ...tools]
+        ? [...describeInventoryChanges(before, after), ...tools]
         : ['could not be compared, because a plan is damaged'],
-    foreign: [isAsGenerated(old) ? [] : 'old', isAsGenerated(now) ? [] : 'new'].flat(),
+    foreign: [hasUnmodifiedCode(old) ? [] : 'old', hasUnmodifiedCode(now) ? [] : 'new'].flat(),
   };
 }
 
@@ -46,7 +47,7 @@ export function formatSummary({ inventory, foreign }: DiffSummary): string {
   ].join('\n');
 }
 
-function describeChanges(old: InventoryText, now: InventoryText): readonly string[] {
+function describeInventoryChanges(old: InventoryText, now: InventoryText): readonly string[] {
   const [oldIds, newIds] = [old, now].map(({ hosts }) => new Set(hosts.map(({ id }) => id)));
   const identify = ({ key, host }: Setting) =>
     host ? `${key.replace('hosts[].', '')} of ${host}` : key;
@@ -62,13 +63,13 @@ function describeChanges(old: InventoryText, now: InventoryText): readonly strin
     const consequence =
       setting.isDefault && !isRequired
         ? 'That is the default.'
-        : formatConsequence(describeSetting(now, setting));
+        : formatEffect(describeSetting(now, setting));
     return [`${identify(setting)}: ${before} -> ${after}`, `  ${consequence}`];
   });
   const known = [...listWarnings(old), ...settings.map((line) => line.trim())];
   return [
     ...now.hosts.filter(({ id }) => !oldIds?.has(id)).flatMap(describeNewHost),
-    ...old.hosts.filter(({ id }) => !newIds?.has(id)).flatMap(describeFormerHost),
+    ...old.hosts.filter(({ id }) => !newIds?.has(id)).flatMap(describeRemovedHost),
     ...settings,
     ...describeQuorumChange(old, now),
     ...describeZoneChange(old, now),
@@ -77,12 +78,11 @@ function describeChanges(old: InventoryText, now: InventoryText): readonly strin
   ];
 }
 
-const formatConsequence = ({ text, isWarning }: Consequence) =>
-  isWarning ? `Warning: ${text}` : text;
+const formatEffect = ({ text, isWarning }: Consequence) => (isWarning ? `Warning: ${text}` : text);
 
 /**
- * Lists the warnings for the whole inventory, not only for the changed settings, because changing one setting can cause
- * a warning about another. Removing the only off-host backup target is an example.
+ * Lists the warnings for the whole inventory. The changed settings alone are not enough, because one change can cause a
+ * warning elsewhere. Removing the only off-host backup destination is an example.
  */
 function listWarnings(inventory: InventoryText): readonly string[] {
   const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
@@ -90,7 +90,7 @@ function listWarnings(inventory: InventoryText): readonly string[] {
     ...settings.map((each) => describeSetting(inventory, each)),
     ...listShortcomings(inventory),
   ];
-  return [...new Set(all.filter(({ isWarning }) => isWarning).map(formatConsequence))];
+  return [...new Set(all.filter(({ isWarning }) => isWarning).map(formatEffect))];
 }
 
 function describeNewHost({ id, mode, addresses }: HostText): readonly string[] {
@@ -102,7 +102,7 @@ function describeNewHost({ id, mode, addresses }: HostText): readonly string[] {
   ];
 }
 
-function describeFormerHost({ id, mode }: HostText): readonly string[] {
+function describeRemovedHost({ id, mode }: HostText): readonly string[] {
   const danger = mode === 'server' ? 'the scripts refuse to recover' : 'no script brings it back';
   return [`${id}, a ${mode}, is removed`, `  If it is still in the cluster, ${danger}.`];
 }
@@ -120,11 +120,11 @@ function describeQuorumChange(old: InventoryText, now: InventoryText): readonly 
 }
 
 /**
- * Says whether the placement in zones has become safer. It compares the number of zones whose loss would lose quorum,
- * not their names, so that renaming a zone makes no difference.
+ * Says whether the placement of servers in zones has become safer or less safe. It counts the zones that quorum cannot
+ * survive without. Their names are ignored, so renaming a zone makes no difference.
  */
 function describeZoneChange(old: InventoryText, now: InventoryText): readonly string[] {
-  const [before, after] = [listFatalZones(old), listFatalZones(now)];
+  const [before, after] = [listZonesNeededForQuorum(old), listZonesNeededForQuorum(now)];
   const describe = (zones: readonly string[]) =>
     zones.length === 0
       ? 'quorum survives the loss of any one zone'
@@ -141,18 +141,19 @@ function describeZoneChange(old: InventoryText, now: InventoryText): readonly st
   return [`${trend}: ${describe(after)}`, `  Before this change, ${earlier}.`];
 }
 
-/** Returns the zones whose loss loses quorum, or null if that cannot be told. */
-function listFatalZones({ hosts }: InventoryText): readonly string[] | null {
+/** Returns each zone that would take quorum with it if it failed. Returns null if the inventory's zones do not tell. */
+function listZonesNeededForQuorum({ hosts }: InventoryText): readonly string[] | null {
   const losses = assessPlacement(hosts);
   const fatal = losses.filter(({ verdict }) => verdict === 'lost').map(({ zone }) => zone);
   const isKnown = losses.length > 0 && losses.every(({ verdict }) => verdict !== 'unknown');
   return isKnown ? fatal : null;
 }
 
+/** Says whether the new inventory starts or stops keeping all backups in a single zone. */
 function describeBackupZoneChange(old: InventoryText, now: InventoryText): readonly string[] {
-  const isPlaced = ({ hosts }: InventoryText) =>
+  const hasZoneForEveryServer = ({ hosts }: InventoryText) =>
     hosts.every(({ mode, zone }) => mode === 'client' || zone !== null);
-  if (!isPlaced(old) || !isPlaced(now)) return [];
+  if (!hasZoneForEveryServer(old) || !hasZoneForEveryServer(now)) return [];
   const [before, after] = [findBackupZone(old), findBackupZone(now)];
   if (!before?.isCertain)
     return after?.isCertain ? [`Worse: every backup now stays in zone ${after.zone}`] : [];
@@ -162,7 +163,7 @@ function describeBackupZoneChange(old: InventoryText, now: InventoryText): reado
     : [`Better, if the target of the backups is outside zone ${after.zone}`];
 }
 
-function listTools({ files }: DiffInput): string {
+function joinToolDigests({ files }: DiffInput): string {
   return [...(files ?? [])]
     .filter(([path]) => path.startsWith('tools/'))
     .sort()
@@ -170,9 +171,10 @@ function listTools({ files }: DiffInput): string {
 }
 
 /**
- * Whether every executable file is exactly what this release generates from the bundle's plan. Documents may differ.
+ * Whether every executable file is exactly what this release generates from the bundle's plan.json. Documents may
+ * differ.
  */
-function isAsGenerated({ plan, scripts, files }: DiffInput): boolean {
+function hasUnmodifiedCode({ plan, scripts, files }: DiffInput): boolean {
   if (files === null) return true; // a plan.json is shown with this release's scripts
   const own = readOwnPlan(plan);
   if (own === null) return false;

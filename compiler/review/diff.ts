@@ -1,4 +1,5 @@
-// Compares two bundles, attributing each change in a script to the plan value that caused it.
+// Compares two bundles. Where possible, each difference in a script is traced to the changed value in plan.json that
+// caused it.
 
 import { readEarlierName } from '../earlier/names.ts';
 import { isPlan3Script, listPlan3Steps } from '../earlier/plan3.ts';
@@ -21,7 +22,7 @@ import type { DiffInput } from './diff-input.ts';
 import { findNewChanges, type NewChange } from './new-changes.ts';
 import { changedValues, hostPresence, type ValueChange } from './values.ts';
 
-/** A plan value that has changed, and the places in the scripts where it appears. */
+/** A value in plan.json that has changed, and the places in the scripts where it appears. */
 export interface ValueDifference extends ValueChange {
   readonly scripts: readonly string[];
   /** The names of the scripts' constants that contain the value. */
@@ -32,7 +33,7 @@ export interface ValueDifference extends ValueChange {
   readonly also: readonly string[];
 }
 
-/** Something in scripts that was added, removed or changed. */
+/** An item that was added, removed or changed, such as a step or a function, with the scripts that it affects. */
 export interface Change {
   readonly what: 'added' | 'removed' | 'changed';
   readonly name: string;
@@ -44,24 +45,27 @@ export interface Change {
 /** All differences between two bundles. */
 export interface Difference {
   readonly same: boolean;
-  /** The hosts whose scripts are not compared, because one side is an archive for another host. */
+  /** The hosts whose scripts are not compared, because one of the bundles comes from another host's archive. */
   readonly absent: readonly string[];
   /**
-   * The changes that the new bundle can make, but no script of the old bundle could. Empty if the old scripts do not
-   * list their changes.
+   * The changes to hosts that only the new bundle's scripts can make. Empty if the old scripts do not list their
+   * changes.
    */
   readonly newChanges: readonly NewChange[];
   /** The differences between the scripts' lists of declared changes. */
   readonly changes: readonly Change[];
-  /** Scripts that differ, but are missing from `changes` because an earlier release gave them no list. */
+  /**
+   * The scripts whose lists of changes cannot be compared, because one version is from a release that wrote no such
+   * list.
+   */
   readonly unlisted: readonly string[];
   readonly values: readonly ValueDifference[];
   readonly scripts: readonly Change[];
-  /** The scripts of an earlier release that have another name now, with their new names. */
+  /** The scripts that have been renamed since an earlier release, with their old and new paths. */
   readonly renamed: readonly Change[];
   readonly steps: readonly Change[];
   readonly guards: readonly Change[];
-  /** Changed constants that no plan value explains. */
+  /** The constants in scripts that have changed without a matching change in plan.json. */
   readonly scriptValues: readonly Change[];
   readonly commands: readonly Change[];
   readonly functions: readonly Change[];
@@ -73,7 +77,7 @@ export interface Difference {
 type Part =
   'changes' | 'scripts' | 'steps' | 'guards' | 'scriptValues' | 'commands' | 'functions' | 'lines';
 
-/** Something in one script that differs. */
+/** One difference between the old and the new version of a script. */
 interface ScriptEdit {
   readonly part: Part;
   readonly name: string;
@@ -89,7 +93,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   });
   const found = new Map<string, ScriptEdit & { readonly scripts: string[] }>();
   const absent = new Set([...old.absent, ...now.absent]);
-  const textOf = ({ scripts }: DiffInput, path: string) =>
+  const readScriptText = ({ scripts }: DiffInput, path: string) =>
     absent.has(getScriptHost(path) ?? readEarlierName(path)?.host ?? '')
       ? null
       : (scripts.get(path)?.() ?? null);
@@ -97,11 +101,11 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   const renamed = pairs.filter(({ oldPath, path }) => oldPath !== path);
   const unlisted: string[] = [];
   for (const { oldPath, path } of pairs) {
-    const edits = diffScript(path, textOf(old, oldPath), textOf(now, path));
+    const edits = diffScript(path, readScriptText(old, oldPath), readScriptText(now, path));
     if (!edits.hasLists) unlisted.push(path);
     for (const edit of edits.all) {
       const owners =
-        edit.part === 'changes' ? [] : values.filter(({ change }) => explains(change, edit));
+        edit.part === 'changes' ? [] : values.filter(({ change }) => isCauseOfEdit(change, edit));
       for (const owner of owners) {
         owner.scripts.add(path);
         if (edit.part === 'scriptValues') owner.values.add(edit.name);
@@ -115,12 +119,12 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
       known.scripts.push(path);
     }
   }
-  const changesOf = (part: Part) =>
+  const listChangesIn = (part: Part) =>
     [...found.values()]
       .filter((edit) => edit.part === part)
-      .map(({ name, scripts, before, after }) => change({ name, scripts, before, after }));
+      .map(({ name, scripts, before, after }) => labelChange({ name, scripts, before, after }));
   const difference = {
-    changes: changesOf('changes'),
+    changes: listChangesIn('changes'),
     values: values.map(({ change: value, ...places }) => ({
       ...value,
       scripts: [...places.scripts].sort(),
@@ -128,21 +132,21 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
       commands: [...places.commands].sort(),
       also: [...places.also].sort(),
     })),
-    scripts: changesOf('scripts'),
+    scripts: listChangesIn('scripts'),
     renamed: renamed.map(({ oldPath, path }) =>
-      change({ name: path, scripts: [path], before: oldPath, after: path }),
+      labelChange({ name: path, scripts: [path], before: oldPath, after: path }),
     ),
-    steps: changesOf('steps'),
-    guards: changesOf('guards'),
-    scriptValues: changesOf('scriptValues'),
-    commands: changesOf('commands'),
-    functions: changesOf('functions'),
-    lines: changesOf('lines'),
-    files: fileChanges(old, now),
+    steps: listChangesIn('steps'),
+    guards: listChangesIn('guards'),
+    scriptValues: listChangesIn('scriptValues'),
+    commands: listChangesIn('commands'),
+    functions: listChangesIn('functions'),
+    lines: listChangesIn('lines'),
+    files: diffOtherFiles(old, now),
   };
   const same = Object.values(difference).every((list) => list.length === 0);
   function* readScripts(side: DiffInput) {
-    for (const path of side.scripts.keys()) yield [path, textOf(side, path) ?? ''] as const;
+    for (const path of side.scripts.keys()) yield [path, readScriptText(side, path) ?? ''] as const;
   }
   const mayHaveNewChanges =
     unlisted.length === 0 && difference.changes.some(({ what }) => what === 'added');
@@ -153,16 +157,16 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
 }
 
 /**
- * Returns a function that lists every form that an old text could have under the new plan: unchanged, and with each
- * combination of old values replaced by new ones. All combinations are needed because a value, such as a port, may have
- * changed on some hosts but not on others.
+ * Returns a function that predicts how a text from the old bundle could read in the new bundle. It lists the text with
+ * every combination of old values replaced by new ones, including none. All combinations are needed because a value,
+ * such as a port, may have changed on only some hosts.
  */
 function createValueUpdater(values: readonly ValueChange[]) {
   return (text: string): readonly string[] => {
     const forms = new Set([text]);
     for (const { before, after } of values) {
       if (before === null || after === null) continue;
-      const pattern = new RegExp(valuePattern(before), 'gu');
+      const pattern = new RegExp(getWholeValuePattern(before), 'gu');
       for (const form of [...forms]) forms.add(form.replace(pattern, () => after));
     }
     return [...forms];
@@ -175,8 +179,8 @@ interface ScriptPair {
 }
 
 /**
- * Pairs each new script with the old one of the same path, or else with the first script of an earlier release that had
- * the same role. A script without a partner gets its own path for both.
+ * Pairs each new script with its old version. That is the old script at the same path, or the equivalent script under
+ * an earlier release's name. An added or removed script is paired with its own path.
  */
 function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   const predecessors = new Map<string, string>();
@@ -196,50 +200,53 @@ function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   return [...pairs, ...removed].sort((a, b) => compareText(a.path, b.path));
 }
 
-function change(given: Omit<Change, 'what'>): Change {
+function labelChange(given: Omit<Change, 'what'>): Change {
   const what = given.before === null ? 'added' : given.after === null ? 'removed' : 'changed';
   return { what, ...given };
 }
 
-function fileChanges(old: DiffInput, now: DiffInput): readonly Change[] {
+function diffOtherFiles(old: DiffInput, now: DiffInput): readonly Change[] {
   const { files: before } = old;
   const { files: after } = now;
   if (before === null || after === null) return [];
-  return union(before, after)
+  return listKeysOfBoth(before, after)
     .filter((path) => !old.omitted.has(path) && !now.omitted.has(path))
     .filter((path) => before.get(path) !== after.get(path))
     .map((name) => {
       const texts = { before: before.get(name) ?? null, after: after.get(name) ?? null };
-      return change({ name, scripts: [], ...texts });
+      return labelChange({ name, scripts: [], ...texts });
     });
 }
 
-function union(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>) {
+function listKeysOfBoth(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>) {
   return [...new Set([...a.keys(), ...b.keys()])].sort();
 }
 
-/** Whether the changed plan value accounts for this edit. */
-function explains({ name, before, after }: ValueChange, edit: ScriptEdit): boolean {
+/** Whether a changed value in plan.json accounts for this difference in a script. */
+function isCauseOfEdit({ name, before, after }: ValueChange, edit: ScriptEdit): boolean {
   if (edit.before === null || edit.after === null) return false;
-  // Adding or removing a host explains an edit that only adds or removes that host's entry in an array.
+  // If a host was added or removed, that accounts for an array that has gained or lost only this host's entry.
   if (before === null || after === null) {
     const [shorter, longer] =
       before === null ? [edit.before, edit.after] : [edit.after, edit.before];
     return (
       (before ?? after) === hostPresence &&
       edit.part === 'scriptValues' &&
-      lacksOnlyEntryOf(name, shorter, longer)
+      differsOnlyByHostEntry(name, shorter, longer)
     );
   }
-  // A short value, such as 5 or true, can occur in a line by coincidence. It explains the edit only if nothing else in
-  // the line has changed.
+  // A short value, such as 5 or true, can occur in a line by coincidence. So the value counts as the cause only if
+  // nothing else in the line has changed.
   if (/^(\d{1,5}|true|false|none)$/u.test(before)) {
-    return edit.before.replace(valuePattern(before), () => after) === edit.after;
+    return edit.before.replace(getWholeValuePattern(before), () => after) === edit.after;
   }
-  return valuePattern(before).test(edit.before) && valuePattern(after).test(edit.after);
+  return (
+    getWholeValuePattern(before).test(edit.before) && getWholeValuePattern(after).test(edit.after)
+  );
 }
 
-function lacksOnlyEntryOf(host: string, shorter: string, longer: string): boolean {
+/** Whether two bash arrays are the same, except that only `longer` has an entry for the host. */
+function differsOnlyByHostEntry(host: string, shorter: string, longer: string): boolean {
   const normalize = (table: string) => table.replace(/(?<=\() +| +(?=\))| (?= )/gu, '');
   const entry = new RegExp(`\\['${host}'\\]=${quotedValue.source}|(?<=[( ])'${host}'`, 'u');
   return normalize(longer.replace(entry, '')) === normalize(shorter);
@@ -247,8 +254,8 @@ function lacksOnlyEntryOf(host: string, shorter: string, longer: string): boolea
 
 const words = new Map<string, RegExp>();
 
-/** Matches a whole value, never a prefix or suffix of a longer one. */
-function valuePattern(value: string): RegExp {
+/** Returns a regular expression that matches `value` as a whole, and never as part of a longer word or address. */
+function getWholeValuePattern(value: string): RegExp {
   const known = words.get(value);
   if (known !== undefined) return known;
   const literal = RegExp.escape(value);
@@ -257,7 +264,9 @@ function valuePattern(value: string): RegExp {
   return pattern;
 }
 
-/** Where two scripts of one role and host differ. */
+/**
+ * Lists the differences between the old and the new version of a script. Null stands for a version that does not exist.
+ */
 function diffScript(path: string, old: string | null, now: string | null) {
   if (old === now) return { hasLists: true, all: [] };
   const listEdits = diffChangeLists(old, now);
@@ -267,12 +276,12 @@ function diffScript(path: string, old: string | null, now: string | null) {
 
 function diffCode(path: string, old: string | null, now: string | null): readonly ScriptEdit[] {
   if (old === null || now === null) {
-    const titleOf = (text: string | null) => (text === null ? null : summarizeScript(text).title);
-    return [{ part: 'scripts', name: path, before: titleOf(old), after: titleOf(now) }];
+    const readTitle = (text: string | null) => (text === null ? null : summarizeScript(text).title);
+    return [{ part: 'scripts', name: path, before: readTitle(old), after: readTitle(now) }];
   }
   const [before, after] = [splitScript(old), splitScript(now)];
   const [functions, others] = [indexFunctions(before), indexFunctions(after)];
-  const functionEdits = union(functions, others).flatMap((name): readonly ScriptEdit[] => {
+  const functionEdits = listKeysOfBoth(functions, others).flatMap((name): readonly ScriptEdit[] => {
     const [a, b] = [functions.get(name), others.get(name)];
     return a === b
       ? []
@@ -299,7 +308,10 @@ function diffCode(path: string, old: string | null, now: string | null): readonl
   ];
 }
 
-/** Maps function names to their text. The runtime appears both as a whole and as its individual functions. */
+/**
+ * Maps the name of each function in a script to its code. The shared runtime gets one entry as a whole, and one for
+ * each of its functions.
+ */
 function indexFunctions({ functions, runtime }: ScriptParts): ReadonlyMap<string, string> {
   const byName = new Map([[runtimeName, runtime]]);
   for (const { name, text } of [...functions, ...extractFunctions(runtime).functions]) {
@@ -315,11 +327,15 @@ interface NamedLine {
 
 type LinesByPart = Record<Exclude<Part, 'changes' | 'scripts' | 'functions'>, NamedLine[]>;
 
-/** Groups the logical lines of a script's own code, and names each line after its constant or command. */
+/**
+ * Sorts the lines of a script's own code into constants, preflight checks, steps, commands and other lines. Continued
+ * lines are joined first. Each line is labelled with the constant or command on it.
+ */
 function classifyLines(main: string): LinesByPart {
   const lines: LinesByPart = { lines: [], scriptValues: [], guards: [], steps: [], commands: [] };
   const joined = removeChangeList(main)
-    // This digest changes with almost any edit of the inventory, so it would make every script look changed.
+    // Ignore PLAN_FAMILY. This digest changes with almost any edit of the inventory, and would make every script look
+    // changed.
     .replace(/^readonly PLAN_FAMILY='[0-9a-f]{8}'$/mu, '')
     .replace(/ \\\n\s*(?:# +)?/gu, ' ')
     .replace(/=\(\n[\s\S]*?\n\)/gu, (list) => list.replace(/\s+/gu, ' '));
@@ -336,13 +352,13 @@ function classifyLines(main: string): LinesByPart {
       lines.commands.push({ name: plan3Step.name, text: text.slice(2) });
     else if (text.startsWith('#')) lines.lines.push({ name: 'comment', text });
     else if (scope === null) lines.lines.push({ name: 'header', text });
-    else lines[getPart(scope, text)].push({ name: findCommandName(text) ?? scope, text });
+    else lines[classifyLine(scope, text)].push({ name: findCommandName(text) ?? scope, text });
     if (line === '}') scope = null;
   }
   return lines;
 }
 
-function getPart(scope: string, line: string): keyof LinesByPart {
+function classifyLine(scope: string, line: string): keyof LinesByPart {
   if (['preflight', ...earlierPreflightNames].includes(scope)) return 'guards';
   return /^(?:step|begin) /u.test(line) ? 'steps' : 'commands';
 }

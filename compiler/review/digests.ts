@@ -20,22 +20,25 @@ import { countLines } from './sections.ts';
 export interface NamedDigest {
   readonly sha256: string;
   /**
-   * A digest that does not change when the inventory is edited. If the script is exactly what this release generates,
-   * its inventory values are left out, because each setting and host has a digest of its own.
+   * A digest that stays the same when the inventory is edited. For an unmodified script of this release, it leaves out
+   * the inventory's values. Each setting and host has a digest of its own instead.
    */
   readonly comparable: string;
   readonly name: string;
-  /** The name that `--subject` selects: a function's library module, such as `promotion`, or else `scripts`. */
+  /**
+   * The name by which `--subject` selects this item. For a function, that is its library folder, such as `promotion`.
+   * For anything else, it is `scripts`.
+   */
   readonly subject: string;
   readonly lines: number;
   readonly scripts: readonly string[];
-  /** Set if this item is a setting or a host. */
+  /** The value of a setting, or the settings of a host. Unset for code. */
   readonly value?: string;
 }
 
 export const scriptsModule = 'scripts';
 
-/** Anything that is not one of these documents is treated as executable. */
+/** Matches the documents of a bundle. Any other file is treated as executable, and so must be reviewed. */
 const documents =
   /(?:^|\/)(?:(?:plan|inventory)\.json|README\.md|bundle\.lock|(?:AUDIT|REVIEW|RUNBOOK|manual\/[\w-]+)\.(?:md|html)|SHA256SUMS)$/u;
 
@@ -47,7 +50,10 @@ export function readExecutable(bundle: OpenBundle, path: string): string | null 
   return (path.endsWith('.sh') && readBundleFile(bundle, path)) || '';
 }
 
-/** Returns a digest of each script's own code, and of each other executable file, function, setting and host. */
+/**
+ * Lists the digests that a review records. There is one for each script's own code, other executable file, shared
+ * function, setting and host.
+ */
 export function listDigests(
   bundle: OpenBundle,
   sharedCode: readonly SharedCode[],
@@ -104,7 +110,7 @@ function getOwnCode(text: string): string {
   return shared.length === 0 ? text : removeFunctions(text, shared);
 }
 
-/** The items that are not among the reviewed digests. */
+/** Returns the scripts, functions and settings whose digests are not in the set `reviewed`. */
 export function selectUnreviewed(
   bundle: OpenBundle,
   digests: readonly NamedDigest[],

@@ -1,4 +1,5 @@
-// Emits the cluster's review, which a colleague signs, and the audit of the code, each as Markdown and as HTML.
+// Generates two documents, each as Markdown and as HTML: REVIEW, which a colleague signs for the cluster, and AUDIT,
+// which covers the code.
 
 import { render, renderHtml } from '../emit/render.ts';
 import { buildPolicy, convertPage } from '../emit/runbook/page.ts';
@@ -18,7 +19,7 @@ export function emitReviewDocuments(
   kinds: readonly ScriptKind[],
   templates: Templates,
 ): readonly EmittedFile[] {
-  const title = describeScope(plan);
+  const title = buildDocumentTitle(plan);
   const emitter = createScriptEmitter(plan, templates);
   const examples = selectExamples(plan);
   const scripts = new Map(kinds.map(({ paths: [path = ''], text }) => [path, text]));
@@ -46,6 +47,6 @@ export function emitReviewDocuments(
   }).map(([path, text]) => ({ path, mode: 0o644, text }));
 }
 
-function describeScope({ cluster, recovery }: Plan): string {
+function buildDocumentTitle({ cluster, recovery }: Plan): string {
   return `cluster ${cluster.name}, for ${recovery.host === null ? 'every recovery host' : `a recovery on ${recovery.host}`}`;
 }

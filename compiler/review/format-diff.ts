@@ -10,10 +10,10 @@ export function formatDiff(difference: Difference): string {
   const without = describeAbsentHosts(difference.absent);
   if (difference.same) return `No difference${without}.\n`;
   const { values, scripts, files, functions } = difference;
-  const inScripts = (kind: string, changes: readonly Change[]) =>
+  const formatWithScripts = (kind: string, changes: readonly Change[]) =>
     changes.flatMap((change) => [
       `${kind}${change.name} ${change.what} in ${formatScriptList(change.scripts)}`,
-      ...textsOf(change),
+      ...formatBeforeAndAfter(change),
     ]);
   const groups: readonly (readonly [string, readonly string[]])[] = [
     [
@@ -22,25 +22,28 @@ export function formatDiff(difference: Difference): string {
     ],
     [
       'What the scripts change',
-      [...formatUnlisted(difference.unlisted), ...formatListChanges(difference.changes)],
+      [
+        ...formatMissingChangeLists(difference.unlisted),
+        ...formatChangesByScripts(difference.changes),
+      ],
     ],
-    ['Values', values.map(valueLine)],
+    ['Values', values.map(formatValueChange)],
     [
       'Scripts',
       scripts.map(({ what, name, ...texts }) => `${name} ${what} (${texts.after ?? texts.before})`),
     ],
-    ['Renamed scripts', formatRenamed(difference.renamed)],
-    ['Steps', inScripts('step ', difference.steps)],
-    ['Preflight checks', inScripts('check ', difference.guards)],
-    ['Values in scripts', inScripts('', difference.scriptValues)],
-    ['Commands', inScripts('command ', difference.commands)],
+    ['Renamed scripts', formatRenamedScripts(difference.renamed)],
+    ['Steps', formatWithScripts('step ', difference.steps)],
+    ['Preflight checks', formatWithScripts('check ', difference.guards)],
+    ['Values in scripts', formatWithScripts('', difference.scriptValues)],
+    ['Commands', formatWithScripts('command ', difference.commands)],
     [
       'Functions',
       functions.map(
         ({ what, name, scripts: all }) => `function ${name} ${what} in ${formatScriptList(all)}`,
       ),
     ],
-    ['Other script lines', inScripts('', difference.lines)],
+    ['Other script lines', formatWithScripts('', difference.lines)],
     ['Other files', files.map(({ what, name }) => `${name} ${what}`)],
   ];
   const found = groups
@@ -49,7 +52,8 @@ export function formatDiff(difference: Difference): string {
   return [...found, ...(without === '' ? [] : [`Compared${without.slice(1)}.\n`])].join('\n');
 }
 
-function formatUnlisted(scripts: readonly string[]): readonly string[] {
+/** Says that these scripts' lists of changes cannot be compared, because an earlier release wrote no such lists. */
+function formatMissingChangeLists(scripts: readonly string[]): readonly string[] {
   if (scripts.length === 0) return [];
   return [
     `cannot be compared in ${formatScriptList(scripts)}, because an earlier release wrote no list of changes`,
@@ -58,13 +62,15 @@ function formatUnlisted(scripts: readonly string[]): readonly string[] {
 }
 
 function formatNewChanges(changes: readonly NewChange[]): readonly string[] {
-  return formatListChanges(
+  return formatChangesByScripts(
     changes.map(({ text, scripts }) => ({ scripts, before: null, after: text })),
   );
 }
 
 /** Groups the added and removed changes by the scripts that have them. */
-function formatListChanges(changes: readonly Omit<Change, 'what' | 'name'>[]): readonly string[] {
+function formatChangesByScripts(
+  changes: readonly Omit<Change, 'what' | 'name'>[],
+): readonly string[] {
   const groups = new Map<string, string[]>();
   for (const { scripts, before, after } of changes) {
     const heading = `in ${formatScriptList(scripts)}`;
@@ -74,12 +80,12 @@ function formatListChanges(changes: readonly Omit<Change, 'what' | 'name'>[]): r
   return [...groups].flat(2);
 }
 
-function formatRenamed(renamed: readonly Change[]): readonly string[] {
+function formatRenamedScripts(renamed: readonly Change[]): readonly string[] {
   if (renamed.length === 0) return [];
   return [abbreviateList(renamed.map(({ before, after }) => `${before} -> ${after}`))];
 }
 
-function valueLine({ name, before, after, scripts, ...places }: ValueDifference): string {
+function formatValueChange({ name, before, after, scripts, ...places }: ValueDifference): string {
   const change =
     before === null
       ? `${name} ${after} added`
@@ -91,7 +97,7 @@ function valueLine({ name, before, after, scripts, ...places }: ValueDifference)
   return `${change}; in ${formatScriptList(scripts)} (${[...new Set(all)].join(', ')})`;
 }
 
-function textsOf({ before, after }: Change): readonly string[] {
+function formatBeforeAndAfter({ before, after }: Change): readonly string[] {
   const short = (text: string) => (text.length > 160 ? `${text.slice(0, 157)}...` : text);
   return [
     ...(before === null ? [] : [`  - ${short(before)}`]),

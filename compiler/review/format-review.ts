@@ -8,14 +8,15 @@ import type { ReviewResult } from './review.ts';
 import { abbreviateList, groupByCondition, type ScriptChanges } from './summary.ts';
 
 /**
- * Limits the output to one library module, or to the code of a typical recovery. An empty selection means everything.
+ * The options that limit the output. `subject` selects one library folder, and `usual` selects the code of a typical
+ * recovery. Without either, everything is shown.
  */
 export interface Selection {
   readonly subject?: string;
   readonly usual?: true;
 }
 
-/** Formats the file that `--known` reads. */
+/** Formats the output of `plan review --digests`, which a later `plan review --known` reads. */
 export function formatDigests(
   { digests, parts }: ReviewResult,
   { subject, usual }: Selection = {},
@@ -23,8 +24,8 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
-  // Print the exact digest too. A later release cannot regenerate this release's scripts, so it cannot compute the
-  // digest that leaves out the inventory values.
+  // Print both digests of each item: one without the inventory's values, and one of the exact text. A later release can
+  // compute only the second, because it cannot regenerate this release's scripts.
   return digests
     .filter(
       (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
@@ -35,7 +36,10 @@ export function formatDigests(
     .join('');
 }
 
-/** Lists the names of the bundle's library modules in reading order, after `scripts` for the scripts' own code. */
+/**
+ * Lists the names that `--subject` accepts, in reading order: `scripts` for the scripts' own code, and then each
+ * library folder.
+ */
 export function listModuleNames({ digests, parts }: ReviewResult): readonly string[] {
   const ordered = [...parts.usual.subjects, ...parts.other.subjects].sort(
     (a, b) => a.number - b.number,
@@ -67,9 +71,9 @@ export function formatReview(
           ...formatChanges(result, isUsualOnly),
           result.parts.usual.subjects.length === 0
             ? formatReadingList(result)
-            : formatModules(result, isUsualOnly),
+            : formatLineCountTable(result, isUsualOnly),
         ]
-      : [formatNewItems(fresh, result, knownFile)]),
+      : [formatUnreviewedItems(fresh, result, knownFile)]),
   ];
   return `${paragraphs.map((lines) => lines.join('\n')).join('\n\n')}\n`;
 }
@@ -120,7 +124,8 @@ function formatScriptChanges({ path, title, similar, changes }: ScriptChanges): 
   ];
 }
 
-function formatModules(result: ReviewResult, isUsualOnly = false): readonly string[] {
+/** Formats a table of how many lines a reviewer has to read in each module (a folder of the function library). */
+function formatLineCountTable(result: ReviewResult, isUsualOnly = false): readonly string[] {
   const parts = isUsualOnly ? [result.parts.usual] : [result.parts.usual, result.parts.other];
   const formatRow = (name: string, cells: readonly (string | number)[]) =>
     `  ${name.padEnd(16)}${cells.map((cell) => String(cell).padStart(16)).join('')}`;
@@ -147,7 +152,10 @@ function formatModules(result: ReviewResult, isUsualOnly = false): readonly stri
   ];
 }
 
-/** Lists the scripts to read, for a bundle of an earlier release, whose functions are not grouped into modules. */
+/**
+ * Lists the scripts to read, with their line counts. This is for bundles of earlier releases, which do not group their
+ * functions by library folder.
+ */
 function formatReadingList({ readingList }: ReviewResult): readonly string[] {
   return [
     'To review the code, read these scripts in order. Shared functions are counted where they first appear.',
@@ -159,13 +167,14 @@ function formatReadingList({ readingList }: ReviewResult): readonly string[] {
   ];
 }
 
-function formatNewItems(
+/** Lists the scripts, functions and settings that the file given with `--known` does not cover. */
+function formatUnreviewedItems(
   fresh: readonly NamedDigest[],
   result: ReviewResult,
   knownFile: string | null,
 ) {
   if (fresh.length === 0) return [`Nothing is new: all executable code is listed in ${knownFile}.`];
-  // All hosts' copies of a script share a digest.
+  // All hosts' copies of a script have the same digest, so they are listed once, with a count.
   const groups = new Map<string, readonly [NamedDigest, number]>();
   for (const item of fresh) {
     const [first, copies] = groups.get(item.comparable) ?? [item, -1];

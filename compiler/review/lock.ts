@@ -1,5 +1,6 @@
-// Writes bundle.lock, which a team commits next to the inventory. It lists each inventory value, and the possible
-// changes and the digest of each kind of script, so its diff shows everything that a new bundle does differently.
+// Writes bundle.lock, which a team commits next to the inventory. It lists each inventory value. For each kind of
+// script, it has a digest and the changes that the script can make. Its diff therefore shows everything that a new
+// bundle does differently.
 
 import { digestOtherFiles, type ManifestEntry } from '../bundle/manifest.ts';
 import { formatChangeList } from '../emit/changes/list.ts';
@@ -31,7 +32,7 @@ export function formatLock(
     const role = getScriptRole(path);
     const heading = `script ${role === undefined ? path : jobs[role].file} sha256:${sha256(removeValues(text))}`;
     if (role === undefined) return heading;
-    // Leave out the line on which each change is declared, because any edit of a function would move it.
+    // Leave out the line number of each change, because any edit of a function would shift it.
     return `${heading}\n${formatChangeList(listChanges(role)).replace(/^# | {2}@\w+:\d+$/gmu, '')}`;
   };
   const paragraphs = [

@@ -1,10 +1,10 @@
-// Finds the changes to hosts that a new bundle's scripts can make, and that no script of the old bundle could.
+// Finds the changes to hosts that a new bundle can make, but the old bundle could not.
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 import { describeChange, describeCommand } from './diff-changes.ts';
 
 export interface NewChange {
-  /** The change without its conditions, so that a command is listed once, however many paths lead to it. */
+  /** The command that makes the change. Its conditions are left out, so that each command is listed only once. */
   readonly text: string;
   readonly scripts: readonly string[];
 }
@@ -13,8 +13,9 @@ export interface NewChange {
 type Scripts = Iterable<readonly [string, string]>;
 
 /**
- * A change that has only moved to another script or step is not new. `updateValues` returns the forms that an old
- * command would have with the new inventory, so that a new address does not make every request a new change.
+ * Lists the changes to hosts that only the new scripts can make. A change that has just moved to another script or step
+ * is not new. Neither is a command that differs only in an inventory value, such as an address. To detect those, the
+ * callback `updateValues` rewrites an old command with the new values.
  */
 export function findNewChanges(
   old: Scripts,
@@ -25,8 +26,8 @@ export function findNewChanges(
   const found = new Map<string, Set<string>>();
   for (const [path, script] of now) {
     for (const change of readChanges(script)) {
-      const earlier = known.get(hideVariables(change.command)) ?? [];
-      if (earlier.some((each) => covers(each, change))) continue;
+      const earlier = known.get(hideVariableNames(change.command)) ?? [];
+      if (earlier.some((each) => wasAlreadyPossible(each, change))) continue;
       const text = describeCommand(change);
       found.set(text, (found.get(text) ?? new Set<string>()).add(path));
     }
@@ -41,28 +42,32 @@ function indexByCommand(scripts: Scripts, updateValues: (command: string) => rea
   }
   const index = new Map<string, readonly Change[]>();
   for (const change of distinct.values()) {
-    for (const command of new Set(updateValues(change.command).map(hideVariables))) {
+    for (const command of new Set(updateValues(change.command).map(hideVariableNames))) {
       index.set(command, [...(index.get(command) ?? []), change]);
     }
   }
   return index;
 }
 
-/** Reads only the header, because line numbers do not matter here and take long to find. */
+/**
+ * Parses a script's list of changes. Only the header is passed on, which skips the slow search for line numbers that
+ * are not needed here.
+ */
 function readChanges(script: string): readonly Change[] {
   return readChangeList(script.slice(0, script.indexOf('\n\n') + 2)) ?? [];
 }
 
-/** Removes the names of run-time values from a command, because they may differ between releases. */
-function hideVariables(command: string): string {
+/** Replaces each variable in a command with `<>`, because variables may be renamed between releases. */
+function hideVariableNames(command: string): string {
   return command.replace(/\$\w+|<[\w -]+>/gu, '<>');
 }
 
 /**
- * Whether an old change covers a new one. The same command counts as new if it has become irreversible, or no longer
- * requires an option. Other conditions are ignored, because they are free text that varies between scripts.
+ * Whether the old bundle could already make this change, given two changes with the same command. It could not if the
+ * command has become irreversible, or no longer requires an option. Other conditions are ignored, because they are free
+ * text that varies between scripts.
  */
-function covers(old: Change, now: Change): boolean {
+function wasAlreadyPossible(old: Change, now: Change): boolean {
   const needed = listRequiredOptions(now);
   return (
     (old.isIrreversible || !now.isIrreversible) &&

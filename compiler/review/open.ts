@@ -10,7 +10,10 @@ import { readBundleText } from '../io/read.ts';
 import { type CheckedBundle, checkIntegrity, describeFinding } from '../pack/integrity.ts';
 import { type BundleScan, scanDirectory } from '../pack/scan.ts';
 
-/** A verified bundle. Its files are read on demand, because all of them together may not fit in memory. */
+/**
+ * A bundle whose checksums have been checked. Its files are read on demand, because together they may not fit in
+ * memory.
+ */
 export interface OpenBundle extends CheckedBundle {
   readonly directory: string;
   readonly scan: BundleScan;
@@ -30,21 +33,24 @@ export function openBundle(directory: string): Result<{ bundle: OpenBundle }> {
   );
 }
 
-/** Returns null if the file is missing or unreadable. */
+/** Returns the text of a bundle's file, or null if the file is missing or unreadable. */
 export function readBundleFile({ directory, scan }: OpenBundle, path: string): string | null {
   const read = scan.files.has(path) ? readBundleText(join(directory, path)) : null;
   return read?.ok ? read.text : null;
 }
 
-/** Returns a script's text, or null if the file is unreadable or has no shared runtime, like triage.sh. */
+/**
+ * Returns the text of a script such as 1-prepare.sh, which ends with the shared runtime. Returns null for an unreadable
+ * file, and for any other file, such as triage.sh.
+ */
 export function readRecoveryScript(bundle: OpenBundle, path: string): string | null {
   const text = path.endsWith('.sh') ? readBundleFile(bundle, path) : null;
   return text !== null && isRecoveryScript(text) ? text : null;
 }
 
 /**
- * Reports the same problems as `plan verify`, under the diagnostic codes of `plan review`. Wrong file modes are
- * ignored, because these commands only read the files.
+ * Reports a bundle's changed, missing and extra files as `plan verify` does, but with the error codes of `plan review`.
+ * Wrong file modes are ignored, because `plan review` and `plan diff` only read the files.
  */
 export function describeFindings({ findings }: OpenBundle): readonly Diagnostic[] {
   return findings.flatMap((finding) => {

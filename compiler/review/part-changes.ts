@@ -1,4 +1,4 @@
-// Merges the declared changes of the scripts in one part of the audit, so that each change is listed once.
+// Merges the lists of changes of several scripts, so that each section of the audit lists a change only once.
 
 import type { Change } from '../emit/changes/list.ts';
 
@@ -7,8 +7,8 @@ interface ScriptChange extends Change {
 }
 
 /**
- * If several scripts or paths make the same change, the merged entry links to the first script, and has a condition
- * that covers all of the paths.
+ * Merges the changes that several scripts or branches have in common. The merged entry links to the first script, and
+ * its condition covers every occurrence.
  */
 export function mergeChanges(changes: readonly ScriptChange[]) {
   const merged = [...Map.groupBy(changes, identify).values()].map((occurrences) => ({
@@ -21,16 +21,16 @@ export function mergeChanges(changes: readonly ScriptChange[]) {
 }
 
 /**
- * Returns a key that is equal for equal changes. Depending on the caller, the same run-time value appears as `$name`,
- * if a dry run knows it, or as `<name>`, so the two forms are unified.
+ * Returns a key by which duplicates of a change are recognized. The same variable is written as `$name` if a dry run
+ * knows its value, and otherwise as `<name>`. The key uses `<name>` for both.
  */
 export function identify({ place, command }: Pick<Change, 'place' | 'command'>): string {
   return `${place} ${command.replace(/\$([a-z]\w*)/gu, '<$1>')}`;
 }
 
 /**
- * Returns the conditions that all occurrences share. If they share none, joins the innermost condition of each with
- * "or".
+ * Returns one condition for a change that occurs several times. It consists of the conditions that all occurrences
+ * share. If they share none, the innermost condition of each occurrence is joined with "or".
  */
 function mergeConditions(occurrences: readonly Change[]): string {
   const paths = occurrences.map(({ step, conditions }) => [

@@ -9,7 +9,10 @@ export interface PlanValue {
   readonly text: string;
 }
 
-/** A host's line leaves out the settings that have their defaults. */
+/**
+ * Returns one line for each setting, for quorum and for each host. A host's line leaves out the settings that have
+ * their default values.
+ */
 export function listPlanValues(plan: Plan): readonly PlanValue[] {
   const inventory = readInventory(plan);
   if (inventory === null) throw new Error('the values of a plan are no inventory');

@@ -1,5 +1,5 @@
-// Divides the code of a bundle into portions for an auditor to read, so that each function appears in only one portion.
-// Within a portion, the functions are grouped by module, which is their folder in templates/functions/.
+// Divides the code of a bundle into portions for an auditor to read. Each function appears in only one portion. Within
+// a portion, the functions are grouped by module, which is their folder in templates/functions/.
 
 import { compareFiles, readFileHeading, readModuleHeading } from '../emit/headings.ts';
 import { listExpectedConditions } from '../emit/usual-path.ts';
@@ -24,7 +24,7 @@ interface ModuleCode extends ReturnType<typeof readModuleHeading> {
 
 export interface CodePart {
   readonly kinds: readonly (ScriptKind & { readonly own: Piece })[];
-  /** The shared runtime, and any function that belongs to no module. */
+  /** The code without a module heading: the shared runtime, and any function that is not from the library. */
   readonly unheaded: readonly Piece[];
   readonly modules: readonly ModuleCode[];
   readonly lines: number;
@@ -35,13 +35,16 @@ export interface CodeParts {
   readonly other: CodePart;
 }
 
-/** The code that is listed under one part of the audit, such as promotion or rollback. */
+/** The code that one section of the audit lists, such as the section on promotion or rollback. */
 export interface PartCode {
   readonly part: ReviewPart;
-  /** The part's code that a typical recovery runs. Over all parts, it adds up to the `usual` of `arrangeByModule`. */
+  /**
+   * The code in this section of the audit that a typical recovery runs. Over all sections, it adds up to the field
+   * `usual` that arrangeByModule returns.
+   */
   readonly usual: CodePart;
   readonly rest: CodePart;
-  /** The other parts of the audit under which some functions that this part's scripts call are listed. */
+  /** The other sections of the audit that a reader also needs. They list functions that this section's scripts call. */
   readonly borrowsFrom: readonly ReviewPart[];
 }
 
@@ -54,27 +57,28 @@ interface LocatedScript {
 
 /** Divides the code in two: what a typical recovery runs, and everything else. */
 export function arrangeByModule(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
-  const scripts = locateScripts(kinds, summary);
-  const take = createDivider(scripts);
+  const scripts = splitExampleScripts(kinds, summary);
+  const take = createPortionBuilder(scripts);
   const usual = scripts.filter(({ isUsual }) => isUsual);
   const other = scripts.filter(({ isUsual }) => !isUsual);
   return {
     usual: take(usual, findUsualCode(usual, scripts)),
-    other: take(other, listCode(scripts)),
+    other: take(other, collectFunctionTexts(scripts)),
   };
 }
 
 /**
- * Assigns each function to one part of the audit: the first part that calls it in a typical recovery or, if no part
- * does, the first part whose scripts contain it.
+ * Assigns each function to one section of the audit, such as promotion or rollback. A function goes to the first
+ * section whose scripts call it in a typical recovery. Any other function goes to the first section whose scripts
+ * contain it.
  */
 export function arrangeByPart(
   kinds: readonly ScriptKind[],
   summary: ChangeSummary,
   parts: readonly ReviewPart[],
 ): readonly PartCode[] {
-  const scripts = locateScripts(kinds, summary);
-  const take = createDivider(scripts);
+  const scripts = splitExampleScripts(kinds, summary);
+  const take = createPortionBuilder(scripts);
   const listScripts = ({ name }: ReviewPart) =>
     scripts.filter(({ path }) => getPartOf(path) === name);
   const divided = parts
@@ -84,10 +88,10 @@ export function arrangeByPart(
     })
     .map(({ part, usual }) => {
       const other = listScripts(part).filter(({ isUsual }) => !isUsual);
-      return { part, usual, rest: take(other, listCode(listScripts(part))) };
+      return { part, usual, rest: take(other, collectFunctionTexts(listScripts(part))) };
     });
   return divided.map((own) => {
-    const code = listCode(listScripts(own.part));
+    const code = collectFunctionTexts(listScripts(own.part));
     const lenders = divided.filter(
       (other) =>
         other !== own &&
@@ -101,7 +105,11 @@ export function listFunctions({ unheaded, modules }: CodePart): readonly Piece[]
   return [...unheaded, ...modules.flatMap(({ functions }) => functions)];
 }
 
-function locateScripts(kinds: readonly ScriptKind[], summary: ChangeSummary): LocatedScript[] {
+/** Splits one script of each kind into its own code and its functions, and notes whether a typical recovery runs it. */
+function splitExampleScripts(
+  kinds: readonly ScriptKind[],
+  summary: ChangeSummary,
+): LocatedScript[] {
   const isUsualPath = (path: string) =>
     isUsualExtra(path) || summary.usual.some((script) => script.path === path);
   return kinds.map((kind) => {
@@ -111,13 +119,13 @@ function locateScripts(kinds: readonly ScriptKind[], summary: ChangeSummary): Lo
   });
 }
 
-function listCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
+function collectFunctionTexts(scripts: readonly LocatedScript[]): ReadonlySet<string> {
   return new Set(scripts.flatMap(({ sections }) => sections.functions.map(({ text }) => text)));
 }
 
 /**
- * Returns the functions that `scripts` call outside their `# Rarely:` branches. If a script of the typical recovery
- * expects a condition, such as the restore of a backup, that condition is not treated as rare in any script.
+ * Returns the code of the functions that `scripts` call outside their `# Rarely:` branches. A rare branch is followed
+ * anyway if any script of the typical recovery expects its condition, such as restoring a backup.
  */
 function findUsualCode(
   scripts: readonly LocatedScript[],
@@ -130,11 +138,11 @@ function findUsualCode(
 }
 
 /**
- * Returns a function that builds one portion to read from the own code of some scripts and a set of functions. It skips
- * the functions that an earlier portion has taken.
+ * Returns a function that builds the next portion of code for an auditor to read. A portion has the given scripts' own
+ * code and the given functions. Functions that an earlier portion has are left out.
  */
-function createDivider(all: readonly LocatedScript[]) {
-  let remaining = mergeInOrder(
+function createPortionBuilder(all: readonly LocatedScript[]) {
+  let remaining = mergeFunctionLists(
     all.map(({ path, sections }) => sections.functions.map((each) => ({ ...each, path }))),
   );
   return (scripts: readonly LocatedScript[], code: ReadonlySet<string>): CodePart => {
@@ -154,10 +162,10 @@ function createDivider(all: readonly LocatedScript[]) {
 }
 
 /**
- * Merges the functions of several scripts without duplicates. A new function is inserted after the function that
- * precedes it in its own script.
+ * Merges the function lists of several scripts without duplicates. To keep the reading order, each function is inserted
+ * after its predecessor in its own script.
  */
-function mergeInOrder(lists: readonly (readonly Piece[])[]): readonly Piece[] {
+function mergeFunctionLists(lists: readonly (readonly Piece[])[]): readonly Piece[] {
   const merged: Piece[] = [];
   const known = new Map<string, Piece>();
   for (const list of lists) {

@@ -19,7 +19,8 @@ export interface SharedCode {
   readonly digest: string;
   readonly lines: number;
   /**
-   * The function's module, such as `promotion`. Empty for the runtime, and for a function that is not from the library.
+   * The function's library folder, such as `promotion`. Empty for the shared runtime, and for a function that is not
+   * from the library.
    */
   readonly subject: string;
   readonly scripts: string[];
@@ -27,7 +28,10 @@ export interface SharedCode {
 
 export type ReadingList = ReturnType<typeof createReadingList>;
 
-/** Creates a list to which scripts are added one at a time, because a large bundle may not fit in memory. */
+/**
+ * Creates a collector that keeps one script of each kind and one copy of each function. Scripts are added one at a
+ * time, because a large bundle may not fit in memory.
+ */
 export function createReadingList() {
   const kinds = new Map<string, ScriptKind>();
   const shared = new Map<string, SharedCode>();
@@ -63,7 +67,10 @@ export function createReadingList() {
   };
 }
 
-/** The lines to read in each kind of script, counting a function where it first appears. */
+/**
+ * Counts the lines that a reviewer has to read in each kind of script. A shared function counts only in the first
+ * script that has it.
+ */
 export function planReading(kinds: readonly ScriptKind[]) {
   const read = new Set<string>();
   return kinds.map(({ paths, text }) => {

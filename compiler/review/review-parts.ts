@@ -1,6 +1,6 @@
-// Describes the parts of the audit, each of which can be signed separately, and says in plain words what each part's
-// scripts may change. test/compiler/emit/review-overview.test.ts compares these descriptions with the changes that the
-// scripts declare.
+// Says in plain words what each part of the audit, such as promotion or rollback, may change. Each part can be signed
+// separately. test/compiler/emit/review-overview.test.ts compares these descriptions with the changes that the scripts
+// declare.
 
 import { readEarlierName } from '../earlier/names.ts';
 import { selectBackupTargets } from '../plan/backup-targets.ts';
@@ -20,17 +20,22 @@ export interface ReviewPart {
   readonly irreversible: string;
 }
 
-/** Returns the role of the script at this path, or undefined if it has none, like triage.sh and recover.sh. */
-function findRole(path: string): Role | undefined {
+/**
+ * Returns which kind of script is at this path, in a bundle of any release. Returns undefined for scripts such as
+ * triage.sh and recover.sh.
+ */
+function findScriptRole(path: string): Role | undefined {
   return getScriptRole(path) ?? readEarlierName(path)?.role;
 }
 
 /**
- * Whether a typical recovery runs this script although it is not one of the steps in plan.json. The operator runs
- * triage.sh and recover.sh, and other scripts start promote.sh.
+ * Whether this is triage.sh, recover.sh or promote.sh. A typical recovery runs these three, although plan.json does not
+ * list them as steps. The operator runs the first two, and other scripts start promote.sh.
  */
 export function isUsualExtra(path: string): boolean {
-  return isRecoverScript(path) || /(?:^|\/)triage\.sh$/u.test(path) || findRole(path) === 'promote';
+  return (
+    isRecoverScript(path) || /(?:^|\/)triage\.sh$/u.test(path) || findScriptRole(path) === 'promote'
+  );
 }
 
 function isRecoverScript(path: string): boolean {
@@ -38,18 +43,18 @@ function isRecoverScript(path: string): boolean {
 }
 
 /**
- * Returns the part of the audit that lists a script. Scripts without a role, such as triage.sh, belong to "Backups and
- * monitoring", except for recover.sh.
+ * Returns the section of the audit that lists a script. recover.sh is under "Restoring quorum". The other scripts that
+ * plan.json does not list, such as triage.sh, are under "Backups and monitoring".
  */
 export function getPartOf(path: string): PartName {
-  const role = findRole(path);
+  const role = findScriptRole(path);
   if (role !== undefined) return partOfRole[role];
   return isRecoverScript(path) ? 'quorum' : 'backups';
 }
 
 /**
- * Returns the parts in reading order. Their descriptions are unescaped Markdown, so they must not contain inventory
- * values.
+ * Describes each section of the audit, in reading order. The descriptions are inserted into Markdown without escaping,
+ * so they must not contain inventory values.
  */
 export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
   const swarm = cluster.orchestrator === 'swarm';

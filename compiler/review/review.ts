@@ -18,30 +18,30 @@ import { arrangeByModule, type CodePart, type CodeParts, listFunctions } from '.
 import { createReadingList, planReading } from './reading-list.ts';
 import { type ChangeSummary, selectExamples, summarizeChanges } from './summary.ts';
 
-/** The --json result. */
+/** The result of `plan review`, as --json prints it. */
 export interface ReviewResult {
   readonly directory: string;
   /** The sha256 of SHA256SUMS. */
   readonly manifest: string;
-  /** Hosts whose scripts are omitted from this per-host archive. */
+  /** The hosts whose scripts are left out, if the bundle comes from one host's archive. */
   readonly absent: readonly string[];
-  /** Empty for early releases, whose scripts do not list their changes. */
+  /** The changes that the scripts can make. Empty for early releases, whose scripts do not list their changes. */
   readonly changes: ChangeSummary;
-  /** All scripts, including those such as triage.sh. The scripts that a typical recovery runs come first. */
+  /** Every kind of script, with the number of lines to read. The scripts that a typical recovery runs come first. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
   /**
-   * The code that a typical recovery runs and the remaining code, each grouped by library module. Scripts of early
-   * releases have no modules.
+   * The code in two portions: what a typical recovery runs, and the rest. Each is grouped by library folder, except in
+   * bundles of early releases.
    */
-  readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof describePart>>>;
+  readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof summarizeCodePortion>>>;
   readonly digests: readonly NamedDigest[];
-  /** The items that `--known` does not cover, or null without that option. */
+  /** The scripts, functions and settings that have not been reviewed yet. Null without the option `--known`. */
   readonly fresh: readonly NamedDigest[] | null;
 }
 
 /**
- * `known` is the path of a file with the digests that have been reviewed. The exit status is 1 if the bundle has any
- * other code.
+ * Runs `plan review`. The argument `known` is the path of a file with the digests that have already been reviewed. The
+ * exit status is 1 if the bundle has anything that this file does not list.
  */
 export async function reviewBundle(
   directory: string,
@@ -73,7 +73,7 @@ export async function reviewBundle(
       absent: bundle.absent,
       changes,
       readingList: planReading([...usual.kinds, ...other.kinds]),
-      parts: { usual: describePart(usual), other: describePart(other) },
+      parts: { usual: summarizeCodePortion(usual), other: summarizeCodePortion(other) },
       digests,
       fresh,
     },
@@ -90,7 +90,10 @@ const utilities = [
   ...['triage.sh', 'before/watch.sh', 'review.sh'],
 ];
 
-/** Reads the scripts in the order in which the compiler has emitted them, so that lines are counted as in the audit. */
+/**
+ * Reads a bundle's scripts in the order in which the compiler generated them. A shared function counts where it first
+ * appears, so only this order gives the same line counts as the audit.
+ */
 function readScripts(bundle: OpenBundle, plan: Plan | null) {
   const planned = plan?.scripts.map(({ path }) => path) ?? mapEarlierScripts(bundle.plans).keys();
   const reading = createReadingList();
@@ -107,12 +110,13 @@ function readScripts(bundle: OpenBundle, plan: Plan | null) {
   return { kinds: reading.kinds(), sharedCode };
 }
 
-function describePart(part: CodePart) {
+/** Summarizes a portion of the code for --json: its line count, scripts, functions and library folders. */
+function summarizeCodePortion(part: CodePart) {
   const { kinds, modules, lines } = part;
   return {
     lines,
     scripts: kinds.flatMap(({ paths }) => paths),
-    /** The digests of its functions. */
+    /** The digests of the functions in this portion of the code. */
     functions: listFunctions(part).map(({ text }) => sha256(text)),
     subjects: modules.map(({ number, name, lines, fingerprint }) => ({
       number,

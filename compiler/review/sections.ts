@@ -13,9 +13,13 @@ export interface Sections {
   readonly functions: readonly Section[];
 }
 
+/** Splits a script into its own code, its library functions and the shared runtime, each with its line numbers. */
 export function locateSections(script: string): Sections {
   let [offset, line] = [0, 1];
-  /** Sections are located in order, so that the script is scanned only once. */
+  /**
+   * Finds the line numbers of a section. It must be called in the script's order, because each search continues from
+   * the previous one.
+   */
   const locate = ({
     name,
     text,
@@ -38,7 +42,7 @@ export function locateSections(script: string): Sections {
   };
 }
 
-/** The code that is a script's own: without its header and constants, which only repeat the inventory. */
+/** Returns a script's own code. The header and the constants are left out, because they only repeat the inventory. */
 function getMainCode(script: string): string {
   const generated = getGeneratedSection(script);
   const start = generated.search(/^# ---- main|(?<=\n\n)(?:#.*\n)*\w+\(\) /mu);

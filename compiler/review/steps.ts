@@ -19,10 +19,11 @@ interface Step {
 export function listSteps(text: string, constants: Constants): readonly Step[] {
   const functions = indexFunctions(locateSections(text));
   const scope = { constants, parameters: [], variables: new Map(), isApply: false };
-  return listStepsOf('apply', functions, scope, readChangeList(text) ?? []);
+  return listStepsInFunction('apply', functions, scope, readChangeList(text) ?? []);
 }
 
-function listStepsOf(
+/** Lists the steps that the bash function `name` runs, including those in the functions that it calls. */
+function listStepsInFunction(
   name: string,
   functions: Functions,
   scope: Scope,
@@ -32,10 +33,10 @@ function listStepsOf(
     ({ program, operands: [title, ...command], conditions }) => {
       if (program !== 'step') {
         const hasSteps = program !== name && /\bstep ['"]/u.test(functions.get(program) ?? '');
-        return hasSteps ? listStepsOf(program, functions, scope, listed) : [];
+        return hasSteps ? listStepsInFunction(program, functions, scope, listed) : [];
       }
       return {
-        title: toText(title, scope).replace(/^(?:\d\.\d[a-f]?,? )+/u, ''),
+        title: formatStepTitle(title, scope).replace(/^(?:\d\.\d[a-f]?,? )+/u, ''),
         condition: conditions
           .map(({ text }) => expandText(text, scope) ?? text)
           .join(', and ')
@@ -48,7 +49,7 @@ function listStepsOf(
 }
 
 /** Returns a step's title, with a description in place of each value that is known only at run time. */
-function toText(word: Word | undefined, scope: Scope): string {
+function formatStepTitle(word: Word | undefined, scope: Scope): string {
   const text = (word && evaluateWord(word, scope))?.join(' ') ?? '';
   return text
     .replace('recovery <run_dir>', 'the recovery')
@@ -63,6 +64,7 @@ function toText(word: Word | undefined, scope: Scope): string {
     .replace('$BACKUP_FILE', 'the backup');
 }
 
+/** Returns a step's title for the audit, and a warning if the step cannot be undone. */
 export function describeStep({ title, condition, changes }: Step) {
   const warning = describeIrreversibleStep(changes);
   return {

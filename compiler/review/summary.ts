@@ -15,28 +15,28 @@ export interface SummaryChange extends Omit<Change, 'step' | 'conditions'> {
 export interface ScriptChanges {
   readonly path: string;
   readonly title: string;
-  /** The hosts for which the plan has another script like this one. */
+  /** The other hosts that have their own copy of this script. */
   readonly similar: readonly string[];
   readonly changes: readonly SummaryChange[];
 }
 
 export interface ChangeSummary {
   readonly usual: readonly ScriptChanges[];
-  /** What the same scripts change in unusual situations. */
+  /** The changes that the scripts in `usual` make only in unusual situations. */
   readonly rare: readonly ScriptChanges[];
   /** The scripts that are run only if needed, before an incident, or to roll back. */
   readonly other: readonly ScriptChanges[];
 }
 
-/** The first of several scripts that differ only in their host. The review shows it in place of the others. */
+/** One script that the review shows as an example. It stands for all scripts that differ from it only in their host. */
 export interface Example extends Pick<ScriptChanges, 'path' | 'similar'> {
-  /** Whether the expected recovery runs it. */
+  /** Whether a typical recovery runs this script. */
   readonly isUsual: boolean;
 }
 
 /**
- * Picks one example of each kind of script, preferably the first that the expected recovery runs. Only hosts for which
- * `isPresent` is true are considered.
+ * Picks one example of each kind of script, preferably a copy that a typical recovery runs. Skips the scripts of hosts
+ * for which `isPresent` returns false.
  */
 export function selectExamples(
   plan: Plan,
@@ -58,8 +58,8 @@ export function selectExamples(
     const all = plan.scripts.filter(
       (script) => script.role === role && (script.host === null || isPresent(script.host)),
     );
-    // Prefer a copy that is likely to run: a script that restores quorum runs on the recovery host, and a script that
-    // rejoins a host runs on any other.
+    // Prefer the copy that is likely to run. That is the recovery host's copy of a script that restores quorum, and
+    // another host's copy of a script that rejoins a host.
     const isLikely = ({ host }: Script) =>
       (host === first) === (jobs[role].runsOn === 'recovery host');
     const script = all.find(({ path }) => expected.has(path)) ?? all.find(isLikely) ?? all[0];
@@ -70,8 +70,8 @@ export function selectExamples(
 }
 
 /**
- * Sorts the declared changes of the example scripts. Skips a script that cannot be read, or that has no list of
- * changes.
+ * Divides the example scripts' changes into three groups: typical, rare, and those of scripts that a typical recovery
+ * does not run. Skips a script that cannot be read, or that has no list of changes.
  */
 export function summarizeChanges(
   examples: readonly Example[],
@@ -82,13 +82,18 @@ export function summarizeChanges(
     const listed = readChangeList(text);
     if (listed === undefined) return [];
     const usual = listed.filter((change) => !isRare(change));
-    // If a typical recovery makes a change too, it is not listed again among the rare ones.
+    // A change can occur on both a typical and a rare path. It is then listed only among the typical changes.
     const rare = listed.filter(
       (change) =>
         !usual.some(({ command, line }) => command === change.command && line === change.line),
     );
     const describe = (changes: readonly Change[]): ScriptChanges => {
-      return { path, title: summarizeScript(text).title, similar, changes: simplify(changes) };
+      return {
+        path,
+        title: summarizeScript(text).title,
+        similar,
+        changes: flattenAndDeduplicate(changes),
+      };
     };
     return {
       isUsual,
@@ -105,8 +110,8 @@ export function summarizeChanges(
   };
 }
 
-/** Joins the conditions of each change, and lists a repeated change once. */
-function simplify(changes: readonly Change[]): readonly SummaryChange[] {
+/** Joins each change's conditions into one text, and removes duplicate changes. */
+function flattenAndDeduplicate(changes: readonly Change[]): readonly SummaryChange[] {
   const distinct = new Map<string, SummaryChange>();
   for (const { step, conditions, ...change } of changes) {
     const texts = new Set([...step.conditions, ...conditions].map(({ text }) => text));
@@ -130,7 +135,7 @@ export function groupByCondition<Item extends Pick<SummaryChange, 'condition'>>(
   return groups;
 }
 
-/** Returns text such as `host-2, host-3, host-4 and 6 more`. */
+/** Lists the first three items and counts the rest, as in `host-2, host-3, host-4 and 6 more`. */
 export function abbreviateList(items: readonly string[]): string {
   const more = items.length > 3 ? ` and ${items.length - 3} more` : '';
   return `${items.slice(0, 3).join(', ')}${more}`;

@@ -1,10 +1,13 @@
-// Compares the values of two plans.
+// Compares the values in two plan.json files.
 
 import { asRecord } from '../io/json.ts';
 
-/** `before` is null for an added value, and `after` for a removed one. */
+/**
+ * A value that differs between two plan.json files. `before` is null if the value was added, and `after` is null if it
+ * was removed.
+ */
 export interface ValueChange {
-  /** Such as `host-2: address`. */
+  /** A readable name for the value, such as `host-2: address`. */
   readonly name: string;
   readonly before: string | null;
   readonly after: string | null;
@@ -14,8 +17,8 @@ export interface ValueChange {
 export const hostPresence = 'in the cluster';
 
 /**
- * Lists the values that differ between two plans. The lists of scripts are skipped, because diff.ts compares the
- * scripts themselves.
+ * Lists the values that differ between two plan.json files. Their lists of scripts are skipped, because diff.ts
+ * compares the scripts themselves.
  */
 export function changedValues(before: unknown, after: unknown): readonly ValueChange[] {
   const [old, now] = [flattenPlan(before), flattenPlan(after)];
@@ -37,7 +40,7 @@ export function changedValues(before: unknown, after: unknown): readonly ValueCh
   });
 }
 
-/** Maps a readable name to each scalar of a plan. A list of scalars has one name, and several values. */
+/** Flattens a plan.json into a map from readable names to values. An array becomes one name with several values. */
 function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   const values = new Map<string, readonly string[]>();
   const { cluster, recovery, quorum, ...rest } = asRecord(plan);
@@ -45,11 +48,11 @@ function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   for (const host of Array.isArray(hosts) ? hosts : []) {
     const { id, ...own } = asRecord(host);
     values.set(`${id}`, [hostPresence]);
-    put(values, `${id}: `, own);
+    addFlattenedFields(values, `${id}: `, own);
   }
-  put(values, 'cluster ', others);
-  put(values, 'recovery ', asRecord(recovery));
-  put(values, 'quorum ', asRecord(quorum));
+  addFlattenedFields(values, 'cluster ', others);
+  addFlattenedFields(values, 'recovery ', asRecord(recovery));
+  addFlattenedFields(values, 'quorum ', asRecord(quorum));
   if (typeof rest.inventory === 'string') {
     values.set('inventory digest', [rest.inventory.slice(0, 12)]);
   }
@@ -60,7 +63,8 @@ function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   return values;
 }
 
-function put(
+/** Adds each field of the object `given` to `values`, under its name with `prefix`. Nested fields get dotted names. */
+function addFlattenedFields(
   values: Map<string, readonly string[]>,
   prefix: string,
   given: Readonly<Record<string, unknown>>,
@@ -69,7 +73,7 @@ function put(
     if (Array.isArray(value)) {
       values.set(`${prefix}${key === 'addresses' ? 'address' : key}`, value.map(scalar));
     } else if (typeof value === 'object' && value !== null) {
-      put(values, `${prefix}${key}.`, asRecord(value));
+      addFlattenedFields(values, `${prefix}${key}.`, asRecord(value));
     } else {
       values.set(`${prefix}${key}`, [scalar(value)]);
     }

@@ -9,26 +9,29 @@ import type { Setting } from './list.ts';
 
 export interface Consequence {
   readonly text: string;
-  /** Whether it weakens the recovery. */
+  /** Whether the effect makes a recovery less safe or less complete. */
   readonly isWarning: boolean;
 }
 
 type Describe = (inventory: InventoryText, setting: Setting) => Consequence;
 
+/** Returns the effect of a setting as plain information, and not as a warning. */
 const note = (text: string): Consequence => ({ text, isWarning: false });
 const warning = (text: string): Consequence => ({ text, isWarning: true });
+/** Describes a setting whose effect does not depend on its value. */
 const always =
   (consequence: Consequence): Describe =>
   () =>
     consequence;
+/** Describes a setting that must agree with the real cluster, because the scripts check it. */
 const mustMatch = (what: string) =>
   always(note(`It must be ${what}, or the scripts refuse to run.`));
 const noEffect = always(note('No script depends on it.'));
 const usual = recoveryObject.parse({});
 
 /**
- * Describes the effect of each setting when it differs from its default. A test requires an entry for every key of the
- * schema, or for the object that contains the key.
+ * Describes the effect of each setting when it differs from its default. A test requires an entry here for every key of
+ * the inventory, or for the key's parent object.
  */
 export const consequences: Readonly<Record<string, Describe>> = {
   $schema: noEffect,
@@ -120,15 +123,15 @@ export const consequences: Readonly<Record<string, Describe>> = {
       : note(`A step that hangs is reported after ${value} s instead of ${standard} s.`);
   },
   'recovery.tools': always(note("Every host needs etcd's tools there.")),
-  'before.schedule': describeRetention,
-  'before.keep': describeRetention,
+  'before.schedule': describeBackupRetention,
+  'before.keep': describeBackupRetention,
   'before.hour': always(
     note('Daily backups begin at this hour, and the weekly rehearsal an hour later.'),
   ),
   'before.share': ({ before }) =>
     note(`Older backups are deleted once they take ${before.share}% of the disk.`),
-  'before.rsync': (inventory) => describeTarget(inventory, 'rsync'),
-  'before.rclone': (inventory) => describeTarget(inventory, 'rclone'),
+  'before.rsync': (inventory) => describeBackupTarget(inventory, 'rsync'),
+  'before.rclone': (inventory) => describeBackupTarget(inventory, 'rclone'),
   'before.proxy': always(note('rclone reaches its remote through it.')),
   'before.recipients': always(
     note('Off-host copies are encrypted. Without one of the private keys, they are useless.'),
@@ -145,8 +148,11 @@ export function describeSetting(inventory: InventoryText, setting: Setting): Con
   return describe(inventory, setting);
 }
 
-/** Warns if backups expire so soon that damage which goes unnoticed over a weekend could outlast them all. */
-function describeRetention({ before: { schedule, keep } }: InventoryText): Consequence {
+/**
+ * Says how far back the backups go. Warns if that is less than three days, because damage can go unnoticed over a
+ * weekend.
+ */
+function describeBackupRetention({ before: { schedule, keep } }: InventoryText): Consequence {
   const isHourly = schedule === 'hourly';
   const text = `A server's backups go back ${pluralize(keep, isHourly ? 'hour' : 'day')}.`;
   return keep < (isHourly ? 72 : 3)
@@ -154,7 +160,7 @@ function describeRetention({ before: { schedule, keep } }: InventoryText): Conse
     : note(text);
 }
 
-function describeTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): Consequence {
+function describeBackupTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): Consequence {
   const target = inventory.before[program] ?? '';
   const host = program === 'rsync' ? findOwnHost(inventory, target) : null;
   if (getRemote(target) === null)
@@ -168,7 +174,7 @@ function describeTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): 
   return note('Each backup is copied there.');
 }
 
-/** The losses that the bundle does not cover, and the dangers that no single setting causes. */
+/** Lists the losses that the bundle cannot recover from, and the risks that come from a combination of settings. */
 export function listShortcomings(inventory: InventoryText): readonly Consequence[] {
   const { hosts, recovery, before } = inventory;
   const isIncident = hosts.some(({ state }) => state !== null);
@@ -181,7 +187,7 @@ export function listShortcomings(inventory: InventoryText): readonly Consequence
       warning(
         `This bundle works only if ${recovery.host ?? 'its recovery host'} survives, or a new machine gets its backup. For any survivor, compile it without recovery.host, --lost and the hosts' states.`,
       ),
-    programs.every((name) => describeTarget(inventory, name).isWarning) &&
+    programs.every((name) => describeBackupTarget(inventory, name).isWarning) &&
       warning(
         `No backup ${programs.length === 0 ? 'leaves' : 'is sure to leave'} the cluster, so losing every server loses the Control Plane for good. Point before.rsync or before.rclone at a remote place.`,
       ),

@@ -1,4 +1,5 @@
-// Lists the settings of a plan in the inventory's terms. The keys and their defaults come from the schema.
+// Lists the settings in a plan.json under the keys that the inventory uses. The keys and their defaults come from the
+// inventory's schema.
 
 import {
   defaultDataDirectory,
@@ -13,9 +14,9 @@ import { reconstructInventory } from '../plan/source.ts';
 import { maskTargetPassword } from '../text/passwords.ts';
 
 export interface Setting {
-  /** As in the inventory's reference, such as `before.keep` or `hosts[].ports.api`. */
+  /** The setting's key as the manual writes it, such as `before.keep` or `hosts[].ports.api`. */
   readonly key: string;
-  /** Null unless it is a setting of one host. */
+  /** The host that the setting belongs to, or null for a setting of the whole cluster. */
   readonly host: string | null;
   readonly value: unknown;
   readonly defaultValue: unknown;
@@ -25,7 +26,8 @@ export interface Setting {
 type Omitted = typeof omittedDefaults.recovery;
 
 /**
- * Returns the value of a setting that plan.json omits unless the inventory sets it, or its default if it is omitted.
+ * Returns the value of an optional recovery setting, or its default. plan.json has such a setting only if the inventory
+ * sets it.
  */
 export function getSetting<Key extends keyof Omitted>(
   recovery: { readonly [Each in Key]?: Omitted[Each] | undefined },
@@ -34,32 +36,34 @@ export function getSetting<Key extends keyof Omitted>(
   return recovery[key] ?? omittedDefaults.recovery[key];
 }
 
-/** Reconstructs the inventory from a plan of any release. Returns null if the result is not a valid inventory. */
+/** Reconstructs the inventory from a plan.json of any release. Returns null if the result is not a valid inventory. */
 export function readInventory(plan: unknown): InventoryText | null {
   return inventoryObject.safeParse(JSON.parse(reconstructInventory(plan))).data ?? null;
 }
 
 /**
- * Lists every setting with its default. A required key has no default, and is reported as if its value were the
+ * Lists every setting with its value and its default. A required setting has no default, so its own value counts as the
  * default.
  */
 export function listSettings(inventory: InventoryText): readonly Setting[] {
   const { hosts, ...shared } = inventory;
   const { hosts: hostDefaults, ...defaults } = buildDefaults(inventory);
   return [
-    ...compare(shared, defaults, '', null),
-    ...hosts.flatMap((host, index) => compare(host, hostDefaults[index], 'hosts[].', host.id)),
+    ...pairWithDefaults(shared, defaults, '', null),
+    ...hosts.flatMap((host, index) =>
+      pairWithDefaults(host, hostDefaults[index], 'hosts[].', host.id),
+    ),
   ];
 }
 
 function buildDefaults({ cluster, orchestrator, swarm, systemd, hosts }: InventoryText) {
-  const toRequired = ({ id, addresses, mode }: HostText) => ({
+  const keepRequiredFields = ({ id, addresses, mode }: HostText) => ({
     id,
     addresses,
     mode,
     dataDirectory: defaultDataDirectory[orchestrator],
   });
-  const defaults = inventoryObject.parse({ cluster, hosts: hosts.map(toRequired) });
+  const defaults = inventoryObject.parse({ cluster, hosts: hosts.map(keepRequiredFields) });
   const getService = (host: HostText) =>
     orchestrator === 'swarm' ? serviceName(swarm.stack, host) : systemd.unit;
   return {
@@ -70,7 +74,8 @@ function buildDefaults({ cluster, orchestrator, swarm, systemd, hosts }: Invento
   };
 }
 
-function compare(
+/** Lists the settings in the object `values`, including nested ones, each with its counterpart in `defaults`. */
+function pairWithDefaults(
   values: unknown,
   defaults: unknown,
   prefix: string,
@@ -81,7 +86,7 @@ function compare(
     const key = prefix + name;
     const value = (name in own ? own[name] : usual[name]) ?? null;
     if (typeof value === 'object' && value !== null && !Array.isArray(value))
-      return compare(value, usual[name], `${key}.`, host);
+      return pairWithDefaults(value, usual[name], `${key}.`, host);
     const defaultValue = usual[name] ?? null;
     return {
       key,
@@ -93,11 +98,11 @@ function compare(
   });
 }
 
-/** Spells a value as an inventory does. */
+/** Formats a setting's value as it would be written in an inventory. */
 export function formatValue(value: unknown, key = ''): string {
   if (value === null || value === undefined) return 'unset';
   if (value === 'gone') return '"retired"';
-  // The destination of backups in a stored plan can contain a password.
+  // Hide any password in a backup destination, which a plan.json of an earlier release can contain.
   return JSON.stringify(
     typeof value === 'string' ? maskTargetPassword(value, key.replace('before.', '')) : value,
   );

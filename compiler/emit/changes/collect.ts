@@ -15,14 +15,15 @@ export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\)
 const conditionPattern = /^(When|Rarely): (.*)$/u;
 
 /**
- * Matches the commands whose arguments are variable names. Such an argument is not a call, even if a function has the
- * same name.
+ * Matches the commands that take variable names as arguments. Such an argument must not be mistaken for a call of a
+ * function with the same name.
  */
 const takesVariableNames = /^(?:declare|local|mapfile|read|unset)$/u;
 
-/** The library functions of a script that can lead to a change. */
+/** A script's library functions that declare a change to a host, or that call such a function, by name. */
 export type ChangingFunctions = ReadonlyMap<string, BashFunction>;
 
+/** Returns the functions that declare a change to a host, and all of their direct and indirect callers. */
 export function findChangingFunctions(library: readonly BashFunction[]): ChangingFunctions {
   const changing = new Set(library.filter(declaresChange).map(({ name }) => name));
   for (const callee of changing) {
@@ -63,7 +64,7 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
   const isFunction = (word: string) => own.has(word) || library.has(word);
   const changes: DeclaredChange[] = [];
 
-  function call(
+  function followCall(
     name: string,
     parameters: readonly Value[],
     path: Omit<Path, 'scope' | 'definition'>,
@@ -82,32 +83,33 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
     let path = outer;
     if ((node.kind === 'function' || node.kind === 'statement') && node.comments.length > 0) {
       path = addConditions(path, node.comments);
-      changes.push(...readDeclarations(node, path, isFunction));
+      changes.push(...readDeclaredChanges(node, path, isFunction));
     } else if (node.kind === 'loop') {
       const values = node.words.map((word) => evaluateWord(word, path.scope));
       const isKnown = values.every((value) => value !== undefined);
       path.scope.variables.set(node.variable, isKnown ? values.flat() : undefined);
     } else if (node.kind === 'command') {
-      assignVariables(node, path.scope);
-      // Any word can name a function, because functions are passed to helpers such as `step`. The words after that name
-      // are its arguments.
+      recordAssignments(node, path.scope);
+      // Any word can name a function, because functions are passed to helpers such as `step`. The words after a
+      // function's name are that function's arguments.
       for (const [index, { text }] of node.words.entries()) {
         if (!isFunction(text) || takesVariableNames.test(node.words[0]?.text ?? '')) continue;
         const parameters = node.words
           .slice(index + 1)
           .map((word) => evaluateWord(word, path.scope));
-        call(text, parameters, enterStep(path, node, isFunction));
+        followCall(text, parameters, enterStep(path, node, isFunction));
       }
     }
     for (const child of node.children) visit(child, path);
   }
 
   for (const name of ['preflight', 'apply']) {
-    call(name, [], { callers: [], step: { name, conditions: [] }, conditions: [] });
+    followCall(name, [], { callers: [], step: { name, conditions: [] }, conditions: [] });
   }
   return changes;
 }
 
+/** Parses a `# When:` or `# Rarely:` comment. Returns an empty list for any other comment. */
 export function readCondition({ text }: Comment): readonly Condition[] {
   const [, kind, condition] = conditionPattern.exec(text) ?? [];
   return condition === undefined ? [] : [{ text: condition, isRare: kind === 'Rarely' }];
@@ -121,19 +123,20 @@ function addConditions(path: Path, comments: readonly Comment[]): Path {
 }
 
 /**
- * If the command is a call of `step`, starts a new step. The conditions collected so far decide whether that step runs
- * at all. They are kept apart from the conditions inside the step, because a dry run has evaluated them already.
+ * Starts a new step if the command is a call of `step`. The conditions collected so far decide whether the step runs at
+ * all. A dry run evaluates them, so they are stored apart from the conditions inside the step.
  */
 function enterStep(path: Path, node: Outline, isFunction: Predicate): Path {
   if (node.kind !== 'command' || node.words[0]?.text !== 'step') return path;
-  // A step is named after the last function on its command line, because several steps may use the same wrapper, such
-  // as start_job.
+  // A step is named after the last function on its command line. The first function may be a wrapper that several steps
+  // share, such as start_job.
   const words = node.words.slice(2).map(({ text }) => text);
   const step = { name: words.findLast(isFunction) ?? words[0] ?? '', conditions: path.conditions };
   return { ...path, step, conditions: [] };
 }
 
-function readDeclarations(
+/** Returns the changes that the `# Change:` and `# Irreversible:` comments above a statement or function declare. */
+function readDeclaredChanges(
   node: Extract<Outline, { comments: unknown }>,
   outer: Path,
   isFunction: Predicate,
@@ -161,7 +164,7 @@ function readDeclarations(
  * Records the values that a command assigns. Only a `local` declaration counts as a known value, because any other
  * assignment may depend on a condition.
  */
-function assignVariables(
+function recordAssignments(
   { words, assignments }: Extract<Outline, { kind: 'command' }>,
   scope: Scope,
 ): void {

@@ -1,5 +1,5 @@
-// Formats a script's changes twice: as a table, which its dry run prints, and as a list in its header, which people read.
-// The review parses that list, because it has to open the bundles of every release.
+// Formats the changes that a script can make, in two forms: a table for its dry run, and a list for its header. `plan
+// review` parses the list in the header, so that it also works on bundles of other releases.
 
 import { upgradeChangeList } from '../../earlier/scripts.ts';
 
@@ -18,8 +18,8 @@ export interface DeclaredChange {
   readonly note: string;
   readonly isIrreversible: boolean;
   /**
-   * Where the change is declared, as `FUNCTION:LINE`. The line is counted from the start of the function's comment, so
-   * editing another function does not change it.
+   * Where the change is declared, as `FUNCTION:LINE`. LINE counts from the start of the function's comment, so edits to
+   * other functions do not affect it.
    */
   readonly place: string;
   /** The function that the step calls, and the conditions for running the step. */
@@ -33,6 +33,7 @@ export interface Change extends DeclaredChange {
   readonly line: number;
 }
 
+/** Whether a change depends on a `# Rarely:` condition, so that a typical recovery does not make it. */
 export function isRare({ step, conditions }: DeclaredChange): boolean {
   return [...step.conditions, ...conditions].some((condition) => condition.isRare);
 }
@@ -52,13 +53,17 @@ export function describeIrreversible(changes: readonly DeclaredChange[]): string
   return irreversible.length === 0 ? '' : `${[...new Set(usual), ...rare].join('; ')}.`;
 }
 
-/** Groups the changes by their step and its conditions, and leaves out the redundant ones. */
+/**
+ * Groups the changes by step, and leaves out duplicates. A step that runs under different conditions gets a group for
+ * each.
+ */
 function groupByStep(changes: readonly DeclaredChange[]) {
   const steps = new Map<string, readonly DeclaredChange[]>();
   for (const change of changes) {
     const heading = `${change.step.name}:${formatConditions(change.step.conditions)}`;
     const listed = steps.get(heading) ?? [];
-    if (!listed.some((other) => covers(other, change))) steps.set(heading, [...listed, change]);
+    if (!listed.some((other) => makesRedundant(other, change)))
+      steps.set(heading, [...listed, change]);
   }
   return [...steps];
 }
@@ -67,6 +72,7 @@ function formatChange({ command, note, isIrreversible, conditions }: DeclaredCha
   return `${isIrreversible ? '!' : ' '} ${command}${note && `  (${note})`}${formatConditions(conditions)}`;
 }
 
+/** Formats the list of changes for a script's header: the usual changes by step, and then the rare ones. */
 export function formatChangeList(changes: readonly DeclaredChange[]): string {
   const steps = groupByStep(changes);
   if (steps.length === 0) return '#   none';
@@ -81,9 +87,9 @@ export function formatChangeList(changes: readonly DeclaredChange[]): string {
 }
 
 /**
- * Returns the rows of the bash array CHANGES, which show_planned_changes prints in a dry run. Each row has the step,
- * the option that the change requires, the step's conditions, and the change. A variable is written as %{NAME}, which
- * needs no escaping in bash.
+ * Returns the rows of the bash array CHANGES, which show_planned_changes prints in a dry run. A row has four fields:
+ * the step, any required option, the step's conditions, and the change. A variable is written as %{NAME}, which needs
+ * no escaping in bash.
  */
 export function formatChangeTable(changes: readonly DeclaredChange[]): readonly string[] {
   const listed = groupByStep(changes).flatMap(([, each]) => each);
@@ -100,8 +106,11 @@ export function formatChangeTable(changes: readonly DeclaredChange[]): readonly 
   return [...new Set(rows)];
 }
 
-/** Whether `listed` makes `other` redundant: it is the same command, and it runs whenever `other` would. */
-function covers(listed: DeclaredChange, other: DeclaredChange): boolean {
+/**
+ * Whether the change `other` need not be listed, because the change `listed` is the same command and runs whenever
+ * `other` does.
+ */
+function makesRedundant(listed: DeclaredChange, other: DeclaredChange): boolean {
   const isShared = ({ text }: Condition) => other.conditions.some((each) => each.text === text);
   return listed.place === other.place && listed.command === other.command
     ? listed.conditions.every(isShared)
@@ -119,7 +128,10 @@ const entryLine = new RegExp(
   'u',
 );
 
-/** Returns undefined if the script has no list, like those of earlier releases. */
+/**
+ * Parses the list of changes in a script's header. Returns undefined if there is no list, as in scripts of early
+ * releases.
+ */
 export function readChangeList(script: string): readonly Change[] | undefined {
   const header = script.slice(0, script.indexOf('\n\n'));
   const start = header.indexOf('\n# Changes, by step');
@@ -146,8 +158,8 @@ export function readChangeList(script: string): readonly Change[] | undefined {
 }
 
 /**
- * Returns a function that converts `FUNCTION:LINE` into a line number of the script, or into 0 if there is no such
- * function. `script:LINE` counts from the top.
+ * Returns a function that converts `FUNCTION:LINE` into a line number of the script. An unknown function gives 0. The
+ * special form `script:LINE` counts from the top of the script.
  */
 export function createLocator(script: string): (place: string) => number {
   const linesBefore = new Map([['script', 0]]);
@@ -172,7 +184,7 @@ function readConditions(text: string): readonly Condition[] {
   }));
 }
 
-/** Removes the list's entries and step headings from the header, and keeps the legend above them. */
+/** Removes the list of changes from a script's header, but keeps the legend above the list. */
 export function removeChangeList(script: string): string {
   return script.replace(/^(# Changes, by step.*\n(?:# \S.*\n)*)(?:# {3}.*\n)+/mu, '$1');
 }

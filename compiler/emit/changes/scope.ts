@@ -17,32 +17,33 @@ export interface Scope {
   readonly parameters: readonly Value[];
   readonly variables: Map<string, Value>;
   /**
-   * Whether this is the function `apply`. A dry run executes `apply`, so it can print the values of that function's
-   * variables.
+   * Whether the current function is the script's `apply`. A dry run executes `apply`, and so can print the values of
+   * its variables.
    */
   readonly isApply: boolean;
 }
 
 /**
- * These arrays are never expanded. Otherwise, adding one client host would change the list of changes in every script.
+ * The bash arrays that the list of changes never expands. Otherwise, adding one client host would alter that list in
+ * every script.
  */
 const unbounded = new Set(['HOSTS', 'CLIENTS']);
 
-/** `$@`, `$*`, `${name}` or `${TABLE[key]}`, where the key is a variable or `$@`. */
+/** Matches a variable in a comment: `$@`, `$*`, `${name}` or `${TABLE[key]}`. The key is a variable or `$@`. */
 const reference = /\$([@*])|\$\{(\w+)(?:\[(\w+|\$@)\])?\}/gu;
 
 /**
- * Substitutes the known values into the text of a `# Change:` comment. Returns undefined if one of them is empty, as
- * for a setting that is not used.
+ * Substitutes the known values into the text of a `# Change:` comment. Returns undefined if a value is empty, because
+ * the change then belongs to a setting that is not used.
  */
 export function expandText(text: string, scope: Scope): string | undefined {
   let isEmpty = false;
   const expanded = text.replace(reference, (_, special?: string, name = '', key?: string) => {
-    if (special === '*') return lookUp('@', scope)?.join(' ') ?? '...';
+    if (special === '*') return lookUpVariable('@', scope)?.join(' ') ?? '...';
     const value =
       key === undefined
-        ? lookUp(special ?? name, scope)
-        : lookUpEntries(name, lookUp(key.replace('$', ''), scope), scope);
+        ? lookUpVariable(special ?? name, scope)
+        : lookUpArrayEntries(name, lookUpVariable(key.replace('$', ''), scope), scope);
     if (value === undefined) return `<${name.replace(/_OF$/u, '').toLowerCase() || 'arguments'}>`;
     isEmpty ||= value.join('') === '';
     return formatValue(value);
@@ -54,6 +55,7 @@ function formatValue(value: readonly string[]): string {
   return value.length === 1 ? value.join('') : `{${value.join(',')}}`;
 }
 
+/** Returns the strings that a bash word expands to, or undefined if they are known only at run time. */
 export function evaluateWord({ parts, value }: Word, scope: Scope): Value {
   return parts === undefined ? [value] : evaluateParts(parts, scope);
 }
@@ -76,24 +78,24 @@ function evaluatePart(part: WordPart, scope: Scope): Value {
     case 'DoubleQuoted':
       return evaluateParts(part.parts, scope);
     case 'SimpleExpansion':
-      return lookUp(part.text.slice('$'.length), scope);
+      return lookUpVariable(part.text.slice('$'.length), scope);
     case 'ParameterExpansion':
       if (part.operation !== undefined || part.prefix !== undefined) return undefined;
-      if (part.index === undefined) return lookUp(part.parameter, scope);
+      if (part.index === undefined) return lookUpVariable(part.parameter, scope);
       if (part.index.text === '*' && part.parameter in scope.constants) {
-        const items = lookUp(part.parameter, scope);
+        const items = lookUpVariable(part.parameter, scope);
         return items && [items.join(' ')];
       }
       if (part.index.text !== '@') {
-        return lookUpEntries(part.parameter, evaluateWord(part.index, scope), scope);
+        return lookUpArrayEntries(part.parameter, evaluateWord(part.index, scope), scope);
       }
-      return part.parameter in scope.constants ? lookUp(part.parameter, scope) : undefined;
+      return part.parameter in scope.constants ? lookUpVariable(part.parameter, scope) : undefined;
     default:
       return undefined;
   }
 }
 
-function lookUp(name: string, { constants, parameters, variables, isApply }: Scope): Value {
+function lookUpVariable(name: string, { constants, parameters, variables, isApply }: Scope): Value {
   if (name === '@') {
     return parameters.every((value) => value !== undefined) ? parameters.flat() : undefined;
   }
@@ -107,7 +109,8 @@ function lookUp(name: string, { constants, parameters, variables, isApply }: Sco
   return variables.get(name) ?? (isVisibleInDryRun ? [`$${name}`] : undefined);
 }
 
-function lookUpEntries(name: string, keys: Value, { constants }: Scope): Value {
+/** Returns the values that the constant associative array `name` has for these keys. */
+function lookUpArrayEntries(name: string, keys: Value, { constants }: Scope): Value {
   const table = constants[name];
   if (typeof table !== 'object' || !('size' in table)) return undefined;
   return keys?.map((key) => table.get(key) ?? `\${${name}[${key}]}`);

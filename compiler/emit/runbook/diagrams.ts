@@ -10,7 +10,10 @@ interface Appearance {
   readonly label: string;
 }
 
-/** Beyond this many hosts of one mode, those with the same label share a box. */
+/**
+ * The most boxes that a diagram shows for servers and for client hosts. Beyond that, hosts with the same label share a
+ * box.
+ */
 const maxBoxes = { server: 9, client: 3 };
 
 export function buildQuorumDiagrams({ hosts, recovery, votes }: RunbookView) {

@@ -25,7 +25,10 @@ const removal = 'no host is removed from the Control Plane';
 const join = 'no server joins as a new host';
 const client = 'no client joins as a new host';
 
-/** The sections, in the order of the guide, with the reason if a plan has no script for one. */
+/**
+ * The sections of pgEdge's recovery guide, in order. The third value is the reason to show if no script performs the
+ * section.
+ */
 const sections: readonly (readonly [guide: string, title: string, because: string])[] = [
   ['1.1', 'Take a snapshot', ''],
   ['1.2', 'Verify the snapshot', ''],

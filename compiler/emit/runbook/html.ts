@@ -21,7 +21,7 @@ export function emitRunbookHtml(view: RunbookView, templates: Templates): string
   });
 }
 
-/** Prints the plan name on every page, so that printouts of two bundles cannot be mixed up. */
+/** Returns CSS that prints the bundle's name on every page, so that printouts of two bundles cannot be mixed up. */
 function buildFooterStyle(plan: string): string {
   const literal = plan.replace(
     /[^A-Za-z0-9-]/gu,

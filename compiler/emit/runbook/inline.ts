@@ -1,17 +1,17 @@
-// Sentences with values in them, and their escaping for Markdown and HTML.
+// Builds sentences that contain values from the inventory, and escapes them for Markdown and HTML.
 
-/** Plain text, or a literal that a person types or compares. */
+/** A piece of a sentence: plain text, or code such as a path or a command. */
 type Span = string | { readonly code: string };
 
-/** A sentence. Its spans are always escaped, so inventory values never become markup. */
+/** A sentence as a list of pieces. Each piece is escaped on output, so inventory values never become markup. */
 export type Inline = readonly Span[];
 
-/** A literal, such as a path or a command. */
+/** Marks a piece of a sentence as code, such as a path or a command. */
 export function code(text: string): Span {
   return { code: text };
 }
 
-/** Builds a sentence: sentence`the snapshot ${code(path)}`. */
+/** Builds a sentence from a template literal. Example: sentence`the snapshot ${code(path)}`. */
 export function sentence(
   texts: TemplateStringsArray,
   ...values: readonly (Span | Inline)[]
@@ -23,7 +23,10 @@ export function joinSpans(spans: readonly Span[], separator: string): Inline {
   return spans.flatMap((span, index) => (index === 0 ? [span] : [separator, span]));
 }
 
-/** In a table cell, a code span must not contain a pipe. */
+/**
+ * Converts a sentence to escaped Markdown. A pipe inside code is not escaped, so such code must not go into a table
+ * cell.
+ */
 export function toMarkdown(spans: Inline): string {
   return spans
     .map((span) => (typeof span === 'string' ? escapeMarkdown(span) : toCodeSpan(span.code)))

@@ -1,5 +1,5 @@
-// Converts a rendered Markdown document to HTML, so that a page for screen and paper is written once.
-// Raw HTML is escaped, and links can only lead to the page itself or to files next to it.
+// Converts a Markdown document to HTML, so that each page needs only one source. Raw HTML is escaped. Links can lead
+// only to the page itself or to files next to it.
 
 import { Marked, type RendererObject, type TokenizerAndRendererExtension } from 'marked';
 import { escapeHtml } from './inline.ts';
@@ -25,7 +25,7 @@ export function convertMarkdownToHtml(markdown: string): HtmlDocument {
   };
 }
 
-/** Returns the anchor that GitHub gives a heading, so that a link works in both formats. */
+/** Returns the anchor that GitHub gives a heading, so that a link works in both Markdown and HTML. */
 export function toAnchor(title: string): string {
   return title
     .toLowerCase()
@@ -36,18 +36,18 @@ export function toAnchor(title: string): string {
 const labelledBlank = /([A-Z][\w ,-]*): `(_+)`/u;
 
 /**
- * Finds a field to fill in, such as "Date: `____`". Marked calls this for every token, and the regular expression is
- * slow on long text, so a cheap test comes first.
+ * Finds a field to fill in, such as "Date: `____`". The Markdown parser calls this for every token. A cheap test comes
+ * first, because the regular expression is slow on long text.
  */
-const findBlank = (text: string) => (text.includes('`_') ? labelledBlank.exec(text) : null);
+const findFillInField = (text: string) => (text.includes('`_') ? labelledBlank.exec(text) : null);
 
 /** Turns "Initials: `____`" into a text field. */
 const blank: TokenizerAndRendererExtension = {
   name: 'blank',
   level: 'inline',
-  start: (text) => findBlank(text)?.index,
+  start: (text) => findFillInField(text)?.index,
   tokenizer(text) {
-    const match = findBlank(text);
+    const match = findFillInField(text);
     if (match?.index !== 0) return undefined;
     return { type: 'blank', raw: match[0], label: match[1], size: match[2]?.length };
   },
@@ -76,8 +76,8 @@ const renderer: RendererObject = {
     return `<li class="box"><label><input type="checkbox"> <span>${text}</span></label></li>\n`;
   },
 
-  // The first cell of a row is its heading. On a narrow screen the other cells are stacked, and `data-title` labels
-  // each with its column.
+  // The first cell of a row is the row's heading. On a narrow screen the other cells are stacked, and each shows its
+  // column's title from `data-title`.
   table({ header, rows }) {
     const head = header.map(
       ({ tokens }) => `<th scope="col">${this.parser.parseInline(tokens)}</th>`,

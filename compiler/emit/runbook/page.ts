@@ -19,6 +19,7 @@ export function linkToHtmlPages(html: string): string {
   return html.replace(/(<a href="[\w/-]+)\.md(?=[#"])/gu, '$1.html');
 }
 
+/** Converts a Markdown page to HTML, and points its links at the HTML versions of other pages. */
 export function convertPage(markdown: string): string {
   const { intro, rest } = convertMarkdownToHtml(markdown);
   return linkToHtmlPages(intro + rest);

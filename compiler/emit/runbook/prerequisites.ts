@@ -60,9 +60,9 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
   return requirements;
 }
 
-/** Lists the effects of the inventory's non-default options that the operator should know before starting. */
+/** Lists warnings for the runbook about inventory settings that differ from their defaults. */
 export function listCaveats({ cluster, recovery }: Plan) {
-  // With systemd, the verify script never restarts a host.
+  // With systemd, the verify script ignores the setting `restart`, so that setting needs no warning.
   const restart = cluster.orchestrator === 'swarm' ? recovery.restart : null;
   return [
     {

@@ -18,7 +18,7 @@ import type { Templates } from '../templates.ts';
 import { code, type Inline, joinSpans, sentence } from './inline.ts';
 import { listCaveats, listRequirements } from './prerequisites.ts';
 
-/** What each script's header says about it, by path. */
+/** Maps each script's path to its title and irreversible effects, as its header states them. */
 export type ScriptSummaries = ReadonlyMap<string, ScriptSummary>;
 
 /** The values shared by RUNBOOK.md and RUNBOOK.html. */
@@ -26,6 +26,7 @@ export type RunbookView = ReturnType<typeof buildRunbookView>;
 
 type FindScripts = (host: string, ...roles: readonly Role[]) => readonly Command[];
 
+/** Returns the values that the runbook's templates read. */
 export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
   const { cluster, quorum } = plan;
   const recovery = { ...plan.recovery, host: getFirstRecoveryHost(plan) };
@@ -50,14 +51,14 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
           ? `Recovery host: ${recovery.because}`
           : `Recovery host: ${recovery.host} (${recovery.because})`,
       ],
-      sentence`Restore source: ${describeSource(plan)}`,
+      sentence`Restore source: ${describeDataSource(plan)}`,
     ],
     hosts: cluster.hosts.map((host) => ({
       id: host.id,
       mode: host.mode,
       addresses: host.addresses.join(', '),
       state: host.state === null ? 'not declared' : formatHostState(host.state),
-      ...describeOutcome(host, recovery.host, findScripts),
+      ...describeHostOutcome(host, recovery.host, findScripts),
     })),
     hostNotes: cluster.hosts
       .filter(({ notes }) => notes !== null)
@@ -74,7 +75,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
         ? []
         : servers.filter(({ id }) => id !== plan.recovery.host).map(describeFencing),
     caveats: listCaveats(plan),
-    logins: groupByLogin(plan, commands, summaries),
+    logins: groupBySshSession(plan, commands, summaries),
     removals: cluster.hosts.flatMap(({ id }) => listRemovalScripts(id, findScripts)),
     first: commands[0]?.path ?? '',
     cronJobs: listCronJobs(plan),
@@ -97,6 +98,7 @@ export function emitReadme(plan: Plan, templates: Templates): string {
   });
 }
 
+/** Returns the values that the templates of both the runbook and the bundle's README read. */
 function buildCommonView(plan: Plan) {
   const { name, notes, orchestrator, before } = plan.cluster;
   return {
@@ -115,7 +117,7 @@ function splitNotes(notes: string | null): readonly Inline[] {
   return notes?.split('\n').map((line) => [line]) ?? [];
 }
 
-function describeSource({ recovery: { snapshot } }: Plan): Inline {
+function describeDataSource({ recovery: { snapshot } }: Plan): Inline {
   const checksum = snapshot.sha256 === null ? [] : sentence` (SHA-256 ${code(snapshot.sha256)})`;
   const file = [code(snapshot.path ?? ''), ...checksum];
   const localData = "the recovery host's etcd data, up to the last write it knew to be committed";
@@ -133,8 +135,8 @@ function describeSource({ recovery: { snapshot } }: Plan): Inline {
   }
 }
 
-/** Says what the planned scripts do with a host, and whether it ends up in the cluster. */
-function describeOutcome(host: Host, recoveryHost: string, findScripts: FindScripts) {
+/** Says what the recovery does with a host, and whether the host is in the cluster afterwards. */
+function describeHostOutcome(host: Host, recoveryHost: string, findScripts: FindScripts) {
   if (host.id === recoveryHost) return { outcome: 'recovery host', remains: true };
   const isPlanned = (...roles: readonly Role[]) =>
     findScripts(host.id, ...roles).some(({ when }) => when === 'always');
@@ -153,6 +155,7 @@ function describeOutcome(host: Host, recoveryHost: string, findScripts: FindScri
   };
 }
 
+/** Tells the operator whether to keep a server off or leave it on during the recovery. */
 function describeFencing({ id, addresses, state, zone }: Host): string {
   const name = `${id} (${addresses.join(', ')})${zone === undefined ? '' : ` in ${zone}`}`;
   const fence = 'keep it off or disconnected';
@@ -182,12 +185,12 @@ function listCronJobs(plan: Plan) {
 
 /**
  * The runbook shows "Cannot be undone" only for these scripts, because the operator makes a decision before each of
- * them. If the scripts that merely follow had the warning too, these would not stand out.
+ * them. Repeating the warning for every script would make it easy to overlook.
  */
 const pointsOfNoReturn: ReadonlySet<Role> = new Set(['prepare', 'start', 'remove']);
 
 /** Groups consecutive scripts that run on the same host, so that each group is one SSH session. */
-function groupByLogin(plan: Plan, commands: readonly Command[], summaries: ScriptSummaries) {
+function groupBySshSession(plan: Plan, commands: readonly Command[], summaries: ScriptSummaries) {
   const { cluster } = plan;
   const hosts = new Map(cluster.hosts.map((host) => [host.id, host]));
   const groups: { id: string; scripts: Command[] }[] = [];
@@ -213,6 +216,7 @@ function groupByLogin(plan: Plan, commands: readonly Command[], summaries: Scrip
   }));
 }
 
+/** Says what the operator must do with a host before logging in to it, such as powering it on. */
 function describePreparation(state: Host['state']): string {
   if (state === 'alive') return '';
   if (state === 'replaced') return 'Set up and connect the new machine first. ';

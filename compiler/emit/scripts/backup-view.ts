@@ -4,14 +4,15 @@ import { selectBackupTargets } from '../../plan/backup-targets.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { pluralize } from '../../text/pluralize.ts';
 
+/** Returns the values about backups that templates read, such as the schedule and the off-host destinations. */
 export function backupView({ cluster: { before, api } }: Plan) {
   const hourly = before.schedule === 'hourly';
   const backupHour = hourly ? '*' : formatHour(before.hour);
   const rehearsalHour = formatHour(before.hour + 1);
   const apiFiles = api.scheme === 'https' ? [api.caCert, api.clientCert, api.clientKey] : [];
   const selected = selectBackupTargets(before);
-  const rsync = toDirectory(selected.rsync);
-  const rclone = toDirectory(selected.rclone);
+  const rsync = addTrailingSlash(selected.rsync);
+  const rclone = addTrailingSlash(selected.rclone);
   return {
     backup: {
       period: hourly ? 'hour' : 'day',
@@ -39,8 +40,11 @@ function formatHour(hour: number): string {
   return String(hour % 24).padStart(2, '0');
 }
 
-/** Without a trailing slash, rsync treats a new target as a file and overwrites it on every run. */
-function toDirectory(target: string | null): string {
+/**
+ * Adds a trailing slash to a backup destination. Without the slash, rsync treats a new destination as a file, and
+ * overwrites it on every run.
+ */
+function addTrailingSlash(target: string | null): string {
   if (target === null) return '';
   return /[/:]$/u.test(target) ? target : `${target}/`;
 }

@@ -13,10 +13,12 @@ import { sh } from '../templates.ts';
 
 type Value = Constants[string];
 
-/** Enough to save, restore or defragment etcd's 8 GiB quota at 2.5 MB/s. */
+/** The time limit for saving, restoring or defragmenting etcd's data. It is enough for 8 GiB at 2.5 MB/s. */
 const transferSeconds = 3600;
 
-/** Returns the constants that describe the whole cluster. The only hosts that they name are possible recovery hosts. */
+/**
+ * Returns the bash constants that describe the whole cluster. They name no hosts except the possible recovery hosts.
+ */
 export function getClusterConstants(plan: Plan): Constants {
   const { cluster, recovery } = plan;
   const deadlines = Object.entries({ ...recovery.deadlines, transfer: transferSeconds });
@@ -40,7 +42,7 @@ export function getClusterConstants(plan: Plan): Constants {
       deadlines.map(([name, seconds]) => [`DEADLINE_${name.toUpperCase()}`, String(seconds)]),
     ),
     API_TLS: apiTls(cluster.api),
-    // In the format of sha256sum.
+    // Each entry has a tool's checksum and path, as sha256sum prints them.
     BUNDLED_TOOLS: (plan.tools ?? []).map(
       ({ sha256, architecture, name }) => `${sha256}  ${architecture}/${name}`,
     ),
@@ -82,8 +84,8 @@ export function getHostTables(
 }
 
 /**
- * Returns the constants that describe the host on which a script runs, for a script in that host's folder. A script
- * that all hosts share sets the same variables at run time, in select_local_host.
+ * Returns the bash constants that describe one host, for the scripts in that host's folder. A script that all hosts
+ * share sets the same variables at run time, in select_local_host.
  */
 export function getHostConstants({ cluster, quorum }: Plan, host: Host): Constants {
   const stackPrefix = `${cluster.stack}_`;
@@ -105,8 +107,8 @@ export function getHostConstants({ cluster, quorum }: Plan, host: Host): Constan
 }
 
 /**
- * Returns the constants for a script that runs on the recovery host. Scripts on other hosts set the ones that they need
- * at run time, in use_recovery_host.
+ * Returns the bash constants that describe the recovery host, for the scripts that run there. Scripts on other hosts
+ * set these variables at run time, in use_recovery_host.
  */
 export function getRecoveryConstants(plan: Plan, host: Host): Constants {
   const listTargets = (role: string) =>
@@ -139,11 +141,12 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 }
 
 /**
- * Returns the bash keyword that declares a constant. It is `readonly` unless the script can change the value:
- * set_host_address rewrites the addresses of a host that has moved, use_plan_id_of_current_recovery changes PLAN, and
- * options can change IRREVERSIBLE and REJOIN_ADVICE.
+ * Returns `readonly` for a constant, or `declare` if a script may change the value:
+ * - set_host_address changes the addresses of a host that has moved.
+ * - use_plan_id_of_current_recovery changes PLAN.
+ * - Command-line options change IRREVERSIBLE and REJOIN_ADVICE.
  */
-function getKeyword(name: string): string {
+function getDeclarationKeyword(name: string): string {
   return /^(?:ADDRESS(?:ES_OF)?|PLAN|IRREVERSIBLE|REJOIN_ADVICE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
     name,
   )
@@ -152,13 +155,13 @@ function getKeyword(name: string): string {
 }
 
 function declareConstant(name: string, value: Value): string {
-  if (typeof value === 'string') return `${getKeyword(name)} ${name}=${sh(value)}`;
+  if (typeof value === 'string') return `${getDeclarationKeyword(name)} ${name}=${sh(value)}`;
   const declaration = arrayDeclarations.get(value)?.[name] ?? declareArray(name, value);
   arrayDeclarations.set(value, { [name]: declaration });
   return declaration;
 }
 
-/** Caches the declarations of arrays, because the tables of hosts are large and recur in every script of a plan. */
+/** Caches the bash declarations of arrays, because the arrays of hosts are large and recur in every script. */
 const arrayDeclarations = new WeakMap<object, Readonly<Record<string, string>>>();
 
 function declareArray(name: string, value: Exclude<Value, string>): string {
@@ -166,9 +169,9 @@ function declareArray(name: string, value: Exclude<Value, string>): string {
     'size' in value
       ? ['-A', [...value].map(([key, item]) => `[${sh(key)}]=${sh(item)}`)]
       : ['-a', value.map(sh)];
-  const head = `${getKeyword(name)} ${flag} ${name}`;
+  const head = `${getDeclarationKeyword(name)} ${flag} ${name}`;
   const oneLine = `${head}=(${items.join(' ')})`;
-  // A table has one line for each host, so that a diff shows only the hosts that have changed.
+  // An associative array gets one line for each host, so that a diff shows only the hosts that have changed.
   const isShort = flag === '-A' ? items.length === 0 : oneLine.length <= 120;
   return isShort ? oneLine : `${head}=(\n  ${items.join('\n  ')}\n)`;
 }

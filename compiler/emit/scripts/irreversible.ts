@@ -4,8 +4,8 @@ import type { Role } from '../../plan/ir.ts';
 import type { PlanView } from './view.ts';
 
 /**
- * Returns the texts by kind of script. For a script that is not listed, the compiler derives the text from the script's
- * `# Irreversible:` comments.
+ * Maps each kind of script to a sentence that says which of its effects cannot be undone. A script that is not listed
+ * here gets that sentence from its `# Irreversible:` comments.
  */
 export function listIrreversibleEffects({
   swarm,

@@ -109,7 +109,7 @@ const restoreOptions = [
   retire,
 ];
 
-/** The options that affect what a restore plan does, and that are therefore recorded in it. */
+/** The options that affect a restore plan. Their values are recorded in the restore plan. */
 export const planFlags = restoreOptions
   .map(({ flag }) => flag)
   .filter((flag) => flag !== '--fenced' && flag !== '--identity');
@@ -123,6 +123,7 @@ export const commonOptions: readonly Option[] = [
   option('--verbose', 'also print every command; plan-recovery/log always has them'),
 ];
 
+/** Returns the command-line options of each kind of script, without the options that all scripts accept. */
 export function listJobOptions({
   swarm,
   before,

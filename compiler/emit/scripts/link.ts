@@ -18,7 +18,7 @@ import { buildPlanView } from './view.ts';
 interface Dependencies {
   /** The text of the library functions. */
   readonly functions: string;
-  /** The table of contents of those functions, for the script's header. */
+  /** The table of contents of the library functions, for the script's header. */
   readonly contents: string;
   readonly variables: ReadonlySet<string>;
   readonly changing: ChangingFunctions;
@@ -27,16 +27,16 @@ interface Dependencies {
 const parseLibrary = memoize(parseHeadedFunctions);
 
 /**
- * Separates several libraries within one cache key, so that each can be parsed and cached by itself. Bash source cannot
- * contain NUL.
+ * Separates two libraries of bash functions that are joined into one cache key. Each library can then be parsed and
+ * cached by itself. NUL is safe for this, because bash source cannot contain it.
  */
 const librarySeparator = '\0';
 
 /**
- * Caches the dependencies for each library and script source. The cache is effective because inventory values are
- * replaced with placeholders first, which leaves only a few distinct sources.
+ * Returns a function that finds the library functions and variables that a script needs. The results are cached.
+ * Inventory values are replaced with placeholders first, so most scripts share a cache entry.
  */
-const resolverFor = memoize((librarySource) => {
+const getDependencyResolver = memoize((librarySource) => {
   const library = librarySource.split(librarySeparator).flatMap(parseLibrary);
   return memoize((source): Dependencies => {
     const own = new Set(parseFunctions(source).map(({ name }) => name));
@@ -47,12 +47,12 @@ const resolverFor = memoize((librarySource) => {
     );
     const isReached = new Set(reached);
     const headed = library.filter(({ definition }) => isReached.has(definition));
-    const completeHeading = memoize((module) => {
+    const addStateToHeading = memoize((module) => {
       const functions = headed.flatMap((each) => (each.module === module ? each.definition : []));
       return [module, ...describeOwnership(functions)].join('\n');
     });
     const linked = headed.map(({ definition: { name, text }, module, file }) => {
-      return { name, text, module: completeHeading(module), file };
+      return { name, text, module: addStateToHeading(module), file };
     });
     const changing = findChangingFunctions(reached);
     const chapters = arrangeChapters(source, linked, changing);
@@ -66,8 +66,8 @@ const resolverFor = memoize((librarySource) => {
 });
 
 /**
- * Replaces every string in a view with a placeholder. Otherwise, an inventory value that equals the name of a function
- * would link that function into the script.
+ * Replaces every string in a template's values with a placeholder. Otherwise, an inventory value that happens to be a
+ * function's name would pull that function into the script.
  */
 const maskValues: ProxyHandler<object> = {
   get(target, key) {
@@ -78,11 +78,11 @@ const maskValues: ProxyHandler<object> = {
 };
 
 /**
- * Returns the functions and constants that a template needs, in the Handlebars branches that this view selects.
- * `suffix` is further bash that the script contains, such as the runtime.
+ * Returns the library functions and constants that a template needs when it is rendered with `view`. The argument
+ * `suffix` is bash that is appended to the script, such as the shared runtime.
  */
 export function resolveDependencies(library: string, template: string, view: object, suffix = '') {
-  return resolverFor(library)(render(template, new Proxy(view, maskValues)) + suffix);
+  return getDependencyResolver(library)(render(template, new Proxy(view, maskValues)) + suffix);
 }
 
 /**

@@ -61,8 +61,8 @@ export function arrangeChapters(
 }
 
 /**
- * Sorts the source files by their first call. The functions of one file stay together and in order, because each file
- * is written to be read from the top.
+ * Sorts the functions by source file, in the order in which the script first calls into each file. Within a file the
+ * order is kept, because each file is written to be read from the top.
  */
 function sortFilesByCall(
   functions: readonly ScriptFunction[],

@@ -1,5 +1,5 @@
-// Lists the global variables that the functions of a library module set, and the stored state that they refer to. The
-// module's heading in each script shows both lists.
+// Lists the global variables that a library folder's functions set, and the files and etcd keys that they use. Each
+// script shows both lists in the heading above those functions.
 
 import { type BashFunction, getOutline } from '../../bash/functions.ts';
 import { flatten, type Outline } from '../../bash/syntax.ts';
@@ -7,9 +7,12 @@ import { memoize } from '../../text/memoize.ts';
 
 type Command = Extract<Outline, { kind: 'command' }>;
 
-/** Returns the comment lines for a module's heading that list the variables and stored state of these functions. */
+/**
+ * Returns comment lines that list the global variables that these functions set, and the files and etcd keys that they
+ * use.
+ */
 export function describeOwnership(functions: readonly BashFunction[]): readonly string[] {
-  const owned = functions.map(({ text }) => listOwned(text));
+  const owned = functions.map(({ text }) => listGlobalsAndState(text));
   const list = (label: string, kind: keyof (typeof owned)[number]) =>
     formatList(
       label,
@@ -23,7 +26,7 @@ export function describeOwnership(functions: readonly BashFunction[]): readonly 
   return lines.length === 0 ? [] : ['#', ...lines];
 }
 
-const listOwned = memoize((definition) => {
+const listGlobalsAndState = memoize((definition) => {
   const code = definition.replace(/^\s*#.*$/gmu, '');
   const find = (pattern: RegExp): readonly string[] => code.match(pattern) ?? [];
   return {
@@ -44,7 +47,7 @@ function listAssignedGlobals(code: string): readonly string[] {
 }
 
 /**
- * Lists the variables that a command sets. An assignment in front of a command does not count, because it lasts only
+ * Lists the variables that a command sets. A prefix such as `NAME=value command` does not count, because it lasts only
  * for that command.
  */
 function listAssignedNames({ words, assignments }: Command): readonly string[] {

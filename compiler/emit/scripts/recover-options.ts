@@ -7,7 +7,7 @@ import { type Option, option } from './option.ts';
 interface OptionGroup {
   readonly title: string;
   readonly own: readonly Option[];
-  /** The scripts whose options this section of the help lists. */
+  /** The kinds of script whose options are listed in this section of the help. */
   readonly roles: readonly Role[];
 }
 
@@ -70,7 +70,10 @@ const internalFlags = [
   '--target',
 ];
 
-/** Returns the sections of recover.sh --help. An option of several scripts is listed only under the first of them. */
+/**
+ * Returns the sections of recover.sh --help. An option that several scripts accept is listed only once, in the first
+ * section that has it.
+ */
 export function groupRecoverOptions(optionsOf: Readonly<Record<Role, readonly Option[]>>) {
   const seen = new Set([
     ...internalFlags,

@@ -1,4 +1,4 @@
-// Emits the scripts of a plan as standalone bash. The same plan gives the same bytes.
+// Generates the scripts that plan.json lists, as standalone bash. The same plan.json always gives the same bytes.
 
 import type { Host } from '../../cluster/hosts.ts';
 import type { Plan, Role, Script } from '../../plan/ir.ts';
@@ -33,7 +33,10 @@ export interface EmittedFile {
 
 export type ScriptEmitter = ReturnType<typeof createScriptEmitter>;
 
-/** A script consists of its template, the library functions and constants that it uses, and the shared runtime. */
+/**
+ * Returns the functions that generate a bundle's scripts. Each script consists of its template, the library functions
+ * and constants that it uses, and the shared runtime.
+ */
 export function createScriptEmitter(plan: Plan, templates: Templates) {
   const getRuntime = (role: string) => templates.runtimes[role === 'check' ? 'check' : 'apply'];
   const view = buildPlanView(plan);
@@ -46,7 +49,9 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
   const clusterConstants = getClusterConstants(plan);
   const allHosts = getHostTables(plan, plan.cluster.hosts);
 
-  /** A template's code is the same on every host, so its dependencies are resolved only once. */
+  /**
+   * Finds the library functions that a kind of script needs. They are the same on every host, so the result is cached.
+   */
   const link = memoize((role) =>
     resolveDependencies(
       library,
@@ -62,11 +67,12 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
       SCRIPT: path,
       JOB: role,
       PART: getPrintedTitle(role, view.repairsRows),
-      NEXT: describeNext(role, id ?? ''),
+      NEXT: describeNextStep(role, id ?? ''),
       ...(host && getHostConstants(plan, host)),
       ...(host && jobs[role].runsOn === 'recovery host' && getRecoveryConstants(plan, host)),
       ...clusterConstants,
-      // A client host's scripts name no other client host, so that a bundle grows linearly.
+      // A client host's scripts name no other client host. Otherwise a bundle would grow with the square of the number
+      // of hosts.
       ...(host?.mode === 'client' ? getHostTables(plan, [...servers, host]) : allHosts),
     };
   }
@@ -92,7 +98,7 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
       ...view,
       ...parts,
       script: path,
-      where: describePlace(jobs[role], host),
+      where: describeWhereToRun(jobs[role], host),
       dataDirectory: host?.dataDirectory ?? "the host's data directory",
       irreversible,
       options: formatOptions(options),
@@ -118,14 +124,14 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
   return { emit, getConstants, listChanges };
 }
 
-function describePlace({ runsOn }: Job, host: Host | undefined): string {
+function describeWhereToRun({ runsOn }: Job, host: Host | undefined): string {
   if (host === undefined) return runsOn === 'recovery host' ? 'the recovery host' : `any ${runsOn}`;
   const name = `${host.id} (${host.addresses[0]})`;
   return runsOn === 'recovery host' ? `${name}, if that is the recovery host` : name;
 }
 
-/** What a script prints as its last line. */
-function describeNext(role: Role, host: string): string {
+/** Returns the advice on what to do next, which a script prints as its last line. */
+function describeNextStep(role: Role, host: string): string {
   const advice: Partial<Readonly<Record<Role, string>>> = {
     prepare: getScriptPath('restore', host),
     restore: getScriptPath('rewrite', host),

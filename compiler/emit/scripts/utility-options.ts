@@ -1,4 +1,5 @@
-// Declares the options of the scripts without the shared runtime, such as triage.sh. recover.sh has a file of its own.
+// Declares the options of triage.sh, set-up.sh and the scripts that save and serve images. Those of recover.sh are in
+// recover-options.ts.
 
 import { address, apply, host, waitFactor } from './job-options.ts';
 import { type Option, option } from './option.ts';

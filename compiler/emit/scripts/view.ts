@@ -9,9 +9,9 @@ import { backupView } from './backup-view.ts';
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
 
 /**
- * Returns the values for the script templates. They say nothing about a script's own host or about the client hosts,
- * which are described by bash constants instead. A script's code is therefore the same on every host, and stays the
- * same when a client host is added.
+ * Returns the values that the script templates read. Facts about a script's own host or about client hosts are left
+ * out, and go into bash constants instead. A script's code is therefore the same on every host, and does not change
+ * when a client host is added.
  */
 export function buildPlanView(plan: Plan) {
   const { cluster, recovery, quorum } = plan;
@@ -45,7 +45,8 @@ export function buildPlanView(plan: Plan) {
     revisionBump: recovery.revisionBump,
     rewrites: recovery.rewriteMembership === 'loopback',
     tokenWindow: totalLoss && !cluster.hosts.some(mayBeRunning) ? 0 : recovery.tokenWindow,
-    // Phase 3 can skip the wait for clients to log in again if phase 1 has shown that no old auth token is still in use.
+    // Phase 3 waits for etcd's clients to log in again. It can skip that wait if phase 1 has shown that no old auth
+    // token is still in use.
     maySkipTokenWindow: swarm && !totalLoss && recovery.tokenWindow > 0,
     quorum,
     hasTools: plan.tools !== undefined,
