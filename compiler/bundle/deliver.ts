@@ -185,7 +185,7 @@ function reportSystemError({ directory, compareOnly }: Destination, error: unkno
   const mount = ['EBUSY', 'EXDEV'].includes(getErrorCode(error));
   const found = createDiagnostic(compareOnly ? 'BUN001' : mount ? 'BUN016' : 'BUN005', directory, {
     what: `the bundle cannot be ${compareOnly ? 'read' : 'written'}: ${getErrorMessage(error)}`,
-    why: compareOnly ? 'It cannot be compared.' : 'The directory is unchanged.',
+    why: compareOnly ? 'An unreadable bundle cannot be compared.' : 'The directory is unchanged.',
     remedy: mount
       ? 'If this is a mount point, pass a subdirectory to --out.'
       : 'Fix the error above, or choose a different directory.',

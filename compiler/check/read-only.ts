@@ -136,8 +136,8 @@ function expandWord(text: string, variables: Variables): Words {
 export function checkReadOnly(path: string, script: string): readonly Diagnostic[] {
   return findPossibleChanges(script).map((change) =>
     createDiagnostic('CHK013', path, {
-      what: `the check may change its host, in ${change}`,
-      why: 'Operators run the check because it is harmless.',
+      what: `check.sh may change its host, in ${change}`,
+      why: 'Operators rely on check.sh being read-only.',
       remedy: 'This is a bug in plan. Please report it and attach the inventory.',
     }),
   );

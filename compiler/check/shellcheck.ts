@@ -110,13 +110,13 @@ async function lintInParallel(
 ): Promise<Findings> {
   const results: Findings[] = [];
   const queue = batches.values();
-  const work = async () => {
+  const lintQueuedBatches = async () => {
     for (const batch of queue) {
       if (results.some(({ ok }) => !ok)) return;
       results.push(await lint(batch));
     }
   };
-  await Promise.all(Array.from({ length: availableParallelism() }, work));
+  await Promise.all(Array.from({ length: availableParallelism() }, lintQueuedBatches));
   const findings = results.flatMap((result) => (result.ok ? result.findings : []));
   return results.find(({ ok }) => !ok) ?? { ok: true, findings };
 }

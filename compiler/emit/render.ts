@@ -27,7 +27,8 @@ const html: Dialect = {
     /** Inserts converted Markdown without escaping it again. */
     section: (section: { readonly html: string }) => new runtime.SafeString(section.html),
     css: (style: string) => {
-      if (style.includes('<')) throw new Error('a style could end its element');
+      if (style.includes('<'))
+        throw new Error('a style sheet contains "<", which could close its <style> element');
       return new runtime.SafeString(style);
     },
   },

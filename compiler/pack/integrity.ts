@@ -166,16 +166,16 @@ export function describeMissingPlan(name: string): Diagnostic {
 
 const problem = createDiagnosticFactory({
   BUN030: [
-    'It defines which files belong to the bundle.',
+    'SHA256SUMS defines which files belong to the bundle.',
     'Specify a directory from "plan compile" or an archive from "plan pack".',
   ],
   BUN031: [
-    'It is not the file that was compiled and reviewed.',
+    'The file is not the one that was compiled and reviewed.',
     'Do not use it. Copy the reviewed bundle again.',
   ],
   BUN032: ['The bundle is incomplete.', 'Copy the reviewed bundle again.'],
   BUN033: [
-    'It was not reviewed with the bundle and could be run by mistake.',
+    'The file was not reviewed with the bundle, and could be run by mistake.',
     'Remove it from the bundle.',
   ],
   BUN034: modeAdvice,

@@ -25,7 +25,7 @@ export function compareWithLock(
   if (!/^files sha256:/mu.test(text)) {
     return refuse(
       `${file} is not a ${lockName}`,
-      'It lacks the checksum that ends such a file.',
+      'The file lacks the checksum on the last line of every bundle.lock.',
       `Give --lock the copy of ${lockName} that you have committed.`,
     );
   }
@@ -40,7 +40,7 @@ export function compareWithLock(
     return refuse(
       `${target} is not the bundle that ${file} describes`,
       'The inventory, the tools or the release of plan have changed since that file was committed.',
-      `Compare it with the ${lockName} in the bundle, with diff. If the change is intended, commit the new one.`,
+      `Run diff on that file and the ${lockName} in the bundle. If the change is intended, commit the new ${lockName}.`,
     );
   }
   const entries = [...sums].map(([path, sum]) => ({ path, sha256: sum }));

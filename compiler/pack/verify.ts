@@ -111,7 +111,7 @@ const problem = createDiagnosticFactory({
     'Do not use it. Ask for the signed bundle again, or correct the file of allowed signers.',
   ],
   BUN043: [
-    'Without it the signature cannot be checked.',
+    'The signature cannot be checked without ssh-keygen.',
     'Install the OpenSSH client, or verify with --digest alone.',
   ],
 });

@@ -75,7 +75,7 @@ export function readPlan(text: string, file: string): ReadPlan {
 }
 
 function describeEditedField(place: string): string {
-  return `${truncate(place)} is not what this compiler makes of the values in the plan`;
+  return `${truncate(place)} differs from what this release computes from the other values in plan.json`;
 }
 
 /** Lists the paths, such as `recovery.host`, at which two JSON values differ. */
@@ -95,15 +95,15 @@ function listDifferences(a: unknown, b: unknown, place = ''): readonly string[] 
 
 const copyAgain = 'Copy plan.json from the bundle again, or change the inventory and compile it.';
 const problem = createDiagnosticFactory({
-  PLAN001: ['It is cut short, or is another file.', copyAgain],
+  PLAN001: ['The file is truncated, or is not a plan.json.', copyAgain],
   PLAN002: [
     'This release reads its own plans and those of earlier releases.',
     'Use the release of plan that wrote it, or compile the inventory again.',
   ],
-  PLAN003: ['Scripts would carry tools that the plan does not describe.', copyAgain],
-  PLAN005: ['It was edited, or copied in part.', copyAgain],
+  PLAN003: ['The scripts cannot verify the bundled tools without a valid list of them.', copyAgain],
+  PLAN005: ['The file has been edited, or was copied incompletely.', copyAgain],
   PLAN006: [
-    'The values of a plan follow the rules of an inventory.',
+    'The values in plan.json must also be valid in an inventory.',
     'Correct the value in the inventory, and compile it.',
   ],
   PLAN007: ['The plan was edited after it was compiled.', copyAgain],

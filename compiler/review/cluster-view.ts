@@ -20,7 +20,7 @@ const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory|zone)$|notes$|^recove
 
 export function buildClusterView(plan: Plan) {
   const inventory = readInventory(plan);
-  if (inventory === null) throw new Error('the values of a plan are no inventory');
+  if (inventory === null) throw new Error('the values in plan.json do not form a valid inventory');
   const { cluster, recovery } = plan;
   const host = cluster.hosts.find(({ id }) => id === getFirstRecoveryHost(plan)) as Host;
   const covered = { ...inventory.recovery, host: recovery.host };

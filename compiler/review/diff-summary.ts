@@ -42,7 +42,7 @@ export function formatSummary({ inventory, foreign }: DiffSummary): string {
     ...inventory.map((line) => `  ${line}`),
     foreign.length === 0
       ? `The shared code is the same: each bundle is exactly ${generated}.`
-      : `The shared code may differ. ${subject} ${generated}, because of another release or an edit: read the details.`,
+      : `The shared code may differ. ${subject} ${generated}, so it comes from another release or has been edited. Read the details below.`,
     '\nDetails\n\n',
   ].join('\n');
 }
@@ -130,7 +130,9 @@ function describeZoneChange(old: InventoryText, now: InventoryText): readonly st
       ? 'quorum survives the loss of any one zone'
       : `losing zone ${zones.join(' or ')} loses quorum`;
   if (after === null)
-    return before === null ? [] : ['plan can no longer tell what the loss of each zone does'];
+    return before === null
+      ? []
+      : ['plan can no longer tell whether quorum survives the loss of each zone'];
   if (before === null) return after.length === 0 ? [describe(after)] : [];
   if (before.length === after.length) return [];
   const trend = after.length < before.length ? 'Better' : 'Worse';

@@ -63,15 +63,15 @@ export function describeFindings({ findings }: OpenBundle): readonly Diagnostic[
 
 const problem = createDiagnosticFactory({
   REV001: [
-    'It defines which files belong to the bundle.',
+    'SHA256SUMS defines which files belong to the bundle.',
     'Specify a directory from "plan compile", or unpack an archive from "plan pack" first.',
   ],
   REV002: [
-    'It is not the file that was compiled and reviewed.',
+    'The file is not the one that was compiled and reviewed.',
     'Do not use it. Copy the reviewed bundle again.',
   ],
   REV003: [
-    'It was not reviewed with the bundle and could be run by mistake.',
+    'The file was not reviewed with the bundle, and could be run by mistake.',
     'Remove it from the bundle.',
   ],
 });

@@ -15,7 +15,7 @@ export interface PlanValue {
  */
 export function listPlanValues(plan: Plan): readonly PlanValue[] {
   const inventory = readInventory(plan);
-  if (inventory === null) throw new Error('the values of a plan are no inventory');
+  if (inventory === null) throw new Error('the values in plan.json do not form a valid inventory');
   const unusedKeys = inventory.orchestrator === 'swarm' ? /^systemd\./u : /\bswarm\b/u;
   const settings: PlanValue[] = [];
   const ofHost = new Map(inventory.hosts.map(({ id }) => [id, [] as string[]]));

@@ -109,7 +109,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     {
       name: 'hosts',
       title: partTitles.hosts,
-      when: 'the operator gives a host up',
+      when: 'the operator replaces or retires a host',
       etcd: "Removes and adds members, and deletes logins and leader keys. Edits the Control Plane's internal keys, and its own keys.",
       hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside. Makes writes to credentials synchronous. Runs df and sync through Postgres.${onSwarm(' Edits Swarm nodes. Runs short-lived containers.')}`,
       data: `**Drops a destroyed host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May ${ifRepairing('repair rows, ')}pause writes and rename slots.`,

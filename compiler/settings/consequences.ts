@@ -26,7 +26,7 @@ const always =
 /** Describes a setting that must agree with the real cluster, because the scripts check it. */
 const mustMatch = (what: string) =>
   always(note(`It must be ${what}, or the scripts refuse to run.`));
-const noEffect = always(note('No script depends on it.'));
+const noEffect = always(note('No script depends on this setting.'));
 const usual = recoveryObject.parse({});
 
 /**
@@ -38,7 +38,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
   notes: noEffect,
   cluster: always(
     note(
-      'It names the timers and the backups. The former timers keep running until you remove them.',
+      'The timers and backups are named after the cluster. Timers with the old name keep running until you remove them.',
     ),
   ),
   orchestrator: always(
@@ -49,14 +49,14 @@ export const consequences: Readonly<Record<string, Describe>> = {
     note('Backups contain this file, and a new Swarm deploys it. Keep it current on every server.'),
   ),
   'swarm.dockerSocket': mustMatch("Docker's socket on every host"),
-  systemd: mustMatch('that of the Control Plane on every host'),
+  systemd: mustMatch('what the Control Plane uses on every host'),
   api: always(
     note(
       'The scripts call the API over TLS. Every host needs these files, and backups contain them.',
     ),
   ),
   'hosts[].id': mustMatch("the Control Plane's host ID"),
-  'hosts[].addresses': mustMatch("the machine's address, with that of etcd first"),
+  'hosts[].addresses': mustMatch("the machine's addresses, starting with the one that etcd uses"),
   'hosts[].mode': always(note('It decides whether the host counts for quorum.')),
   'hosts[].dataDirectory': mustMatch("the Control Plane's data directory"),
   'hosts[].ports': mustMatch("the Control Plane's port"),
@@ -69,7 +69,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
   ),
   'hosts[].zone': noEffect,
   'hosts[].notes': noEffect,
-  'recovery.host': always(note('The recovery can begin only there.')),
+  'recovery.host': always(note('Only this server can be the recovery host.')),
   'recovery.because': noEffect,
   'recovery.snapshot.source': ({ recovery }) =>
     recovery.snapshot.source === 'salvage'
@@ -86,7 +86,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
         )
       : note("etcd's revision jumps further than usual, which is harmless."),
   'recovery.rewriteMembership': always(
-    warning('Phase 3 does not force etcd to a single member. It only checks that.'),
+    warning('Phase 3 does not force etcd to a single member. It only checks that etcd has one.'),
   ),
   'recovery.tokenWindow': ({ recovery: { tokenWindow } }) =>
     tokenWindow < usual.tokenWindow
@@ -122,7 +122,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
         )
       : note(`A step that hangs is reported after ${value} s instead of ${standard} s.`);
   },
-  'recovery.tools': always(note("Every host needs etcd's tools there.")),
+  'recovery.tools': always(note("Every host needs etcd's tools in this directory.")),
   'before.schedule': describeBackupRetention,
   'before.keep': describeBackupRetention,
   'before.hour': always(
@@ -132,7 +132,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
     note(`Older backups are deleted once they take ${before.share}% of the disk.`),
   'before.rsync': (inventory) => describeBackupTarget(inventory, 'rsync'),
   'before.rclone': (inventory) => describeBackupTarget(inventory, 'rclone'),
-  'before.proxy': always(note('rclone reaches its remote through it.')),
+  'before.proxy': always(note('rclone sends the backups through this proxy.')),
   'before.recipients': always(
     note('Off-host copies are encrypted. Without one of the private keys, they are useless.'),
   ),
@@ -144,7 +144,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
 
 export function describeSetting(inventory: InventoryText, setting: Setting): Consequence {
   const describe = consequences[setting.key] ?? consequences[setting.key.replace(/\.\w+$/u, '')];
-  if (describe === undefined) throw new Error(`${setting.key} has no consequence`);
+  if (describe === undefined) throw new Error(`${setting.key} has no description of its effect`);
   return describe(inventory, setting);
 }
 
@@ -170,8 +170,8 @@ function describeBackupTarget(inventory: InventoryText, program: 'rsync' | 'rclo
   if (host !== null)
     return warning(`${host} is part of this cluster, so the copies can be lost with it.`);
   if (selectBackupTargets(inventory.before)[program] === null)
-    return warning('No backup is copied there.');
-  return note('Each backup is copied there.');
+    return warning('No backup is copied to this destination.');
+  return note('Each backup is copied to this destination.');
 }
 
 /** Lists the losses that the bundle cannot recover from, and the risks that come from a combination of settings. */

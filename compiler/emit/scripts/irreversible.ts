@@ -21,15 +21,17 @@ export function listIrreversibleEffects({
       'the database nodes on that host and on every other lost host are dropped, along with any rows they had not yet replicated.',
     reattach: `promoting a database replica that was waiting for this host${swarm ? ', or replacing its Swarm node' : ''}.`,
     ...(swarm && {
-      join: 'removing the old machine from the Swarm, and taking this one out of any other Swarm.',
+      join: 'removing the old machine from the Swarm, and taking this machine out of any other Swarm.',
     }),
     'client-restart': 'promoting a database replica that was waiting for this host.',
-    verify: 'finishing a pending promotion changes where its subscriptions resume.',
+    verify:
+      'finishing a pending promotion changes where the subscriptions of the promoted node resume.',
     snapshot: 'removing old backups.',
     're-add':
       'deleting what a failed attempt has added. Without --target, instances whose data is missing on the recovery host are replaced, so their old disk can no longer be used.',
     promote:
-      'a promoted instance accepts writes. Commits that only another one has can then only be copied by hand.',
-    'verify-databases': 'finishing a pending promotion changes where its subscriptions resume.',
+      'a promoted instance accepts writes. Commits that only another instance has must then be copied by hand.',
+    'verify-databases':
+      'finishing a pending promotion changes where the subscriptions of the promoted node resume.',
   };
 }

@@ -26,11 +26,11 @@ const compare = option(
 );
 const compareFor = option(
   '--compare-for N',
-  'stop comparing a database after this many seconds, instead of 600; the next run goes on',
+  'stop comparing a database after this many seconds (default: 600); the next run continues the comparison',
 );
 const connectAs = option(
   '--connect-as USER',
-  'the database user for supporting services that have none',
+  'the database user for any supporting service whose spec names no user',
 );
 const dataLost = option(
   '--data-lost DB,DB',
@@ -44,15 +44,18 @@ export const host = option(
   '--host HOST',
   'which host this is, if it has moved or several run on this machine',
 );
-const noRepair = option('--no-repair', 'compare rows and report, but change none');
+const noRepair = option(
+  '--no-repair',
+  'compare rows and report the differences, but change no rows',
+);
 const parallel = option('--parallel N', 'update this many databases at a time, instead of 4');
 const rebuild = option(
   '--rebuild DB=NODE,...',
-  'dump this node to a file, drop it, and copy it again from the most complete one',
+  'dump this node to a file, drop it, and copy it again from the most complete node',
 );
 const recoveryHost = option(
   '--recovery-host HOST',
-  'the server on which quorum was restored, unless the inventory names it',
+  'the server on which quorum was restored; not needed if the inventory names it',
 );
 const restoreDatabase = option(
   '--restore-database DB,DB',
@@ -74,7 +77,7 @@ const swarmTokenFile = option(
 );
 export const address = option(
   '--address ADDRESS',
-  "this machine's IP address, if the inventory has another",
+  "this machine's IP address, if it is not the one in the inventory",
 );
 export const moved = option('--moved HOST=ADDRESS,...', 'the new IP addresses of other hosts');
 export const apply = option('--apply', 'make the changes');
@@ -136,7 +139,7 @@ export function listJobOptions({
       option('--skip-forecast', 'do not predict what happens to each database node'),
       option(
         '--skip-snapshot',
-        'do not verify the snapshot in a large backup, which phase 1 then does as it extracts it',
+        'do not verify the snapshot in a large backup now; phase 1 verifies it during extraction',
       ),
       host,
     ],
@@ -163,7 +166,7 @@ export function listJobOptions({
       retire,
       option(
         '--reattach HOST,HOST',
-        'only the etcd data of these servers is bad: drop their membership, and keep their databases',
+        'drop the etcd membership of these servers but keep their databases, because only their etcd data is bad',
       ),
       option(
         '--remove-running HOST,HOST',
@@ -251,7 +254,7 @@ export function listJobOptions({
       host,
       option(
         '--recovery-host HOST',
-        "roll back this host's part in the recovery on HOST, if its latest recovery is another",
+        "roll back this host's part in the recovery on HOST, instead of in the latest recovery",
       ),
     ],
     're-add': [
@@ -296,7 +299,7 @@ export function listJobOptions({
       also,
       option(
         '--finish-only',
-        'lift no hold, and only let the other nodes subscribe to those that have been promoted',
+        'only let the other nodes subscribe to nodes that are already promoted; lift no hold',
       ),
       host,
       recoveryHost,
@@ -314,7 +317,7 @@ export function listJobOptions({
       ),
       option(
         '--also HOST,HOST',
-        'leave out the nodes of these lost hosts, and repair what only some survivors have received from them',
+        'leave out the nodes of these lost hosts, and repair their commits that reached only some survivors',
       ),
       option('--rebuild DB=NODE,...', 'leave out this node, which is about to be rebuilt'),
       ask,

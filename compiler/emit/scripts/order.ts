@@ -44,7 +44,7 @@ export function arrangeChapters(
     },
     {
       title: 'Checks',
-      summary: 'what the usual path reads and requires. A review of that path can stop after these',
+      summary: 'what the usual path reads and requires. A review of that path can stop here',
       functions: sortFilesByCall(checks, usual),
     },
     {

@@ -33,7 +33,7 @@ const groups: readonly OptionGroup[] = [
   },
   { title: 'Restoring quorum', own: [], roles: ['prepare'] },
   {
-    title: 'Replacing hosts, also if the cluster has kept its quorum',
+    title: 'Replacing hosts, even if the cluster has kept its quorum',
     own: [
       option(
         '--replace HOST,HOST',
@@ -46,7 +46,7 @@ const groups: readonly OptionGroup[] = [
       ),
       option(
         '--reattach HOST,HOST',
-        'on the recovery host: drop the etcd membership of servers whose etcd data alone is bad',
+        'on the recovery host: drop the etcd membership of servers that are intact except for their etcd data',
       ),
       option(
         '--join HOST,HOST',
