@@ -42,7 +42,7 @@ export function formatSummary({ inventory, foreign }: DiffSummary): string {
     ...inventory.map((line) => `  ${line}`),
     foreign.length === 0
       ? `The shared code is the same: each bundle is exactly ${generated}.`
-      : `The shared code may differ. ${subject} ${generated}, so it comes from another release or has been edited. Read the details below.`,
+      : `The shared code may differ. ${subject} ${generated}. The cause is another release or an edit: read the details below.`,
     '\nDetails\n\n',
   ].join('\n');
 }
