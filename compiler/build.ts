@@ -25,9 +25,10 @@ execFileSync(process.execPath, [join(outdir, 'emit/prebuild.js')], { stdio: 'inh
 writeFileSync(join(outdir, 'commit'), describeCommit());
 
 /**
- * For `npm install --global GIT_URL`, npm prepares a temporary clone with a nested install that
- * inherits --global. That replaces the destination with a link to the clone, which npm then deletes.
- * Put the empty directory back. `bundleDependencies` ensures that nothing else was in it.
+ * Removes a broken link that `npm install --global GIT_URL` would leave behind. npm builds plan in a temporary clone,
+ * with a nested install that inherits --global. That install replaces the destination directory with a link to the
+ * clone, and npm later deletes the clone. An empty directory can safely replace the link: because of
+ * `bundleDependencies`, the destination was empty before.
  */
 function removeTemporaryGlobalLink() {
   const { _PACOTE_NO_PREPARE_: gitSource, npm_config_global_prefix: prefix } = process.env;
@@ -42,7 +43,7 @@ function removeTemporaryGlobalLink() {
 
 function installDependencies() {
   if (existsSync(join(root, 'node_modules/esbuild'))) return;
-  // The calling npm exports its own options, such as --global, and they must not apply here.
+  // The npm process that started this build exports its options, such as --global. Override them for `npm ci`.
   const overrides = ['--global=false', '--location=project', '--dry-run=false', `--prefix=${root}`];
   execFileSync('npm', ['ci', '--include=dev', '--ignore-scripts', ...overrides], {
     cwd: root,
@@ -62,9 +63,9 @@ async function bundleProgram() {
     platform: 'node',
     target: 'node26',
     mainFields: ['module', 'main'],
-    // These load files from their own package directories.
+    // These packages load files from their own directories, so they cannot be bundled.
     external: ['shellcheck', 'jq-wasm'],
-    // Bundled CommonJS dependencies call require() for Node's built-in modules.
+    // Define require(), which ES modules lack. The bundled CommonJS dependencies use it for Node's built-in modules.
     banner: {
       js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
     },

@@ -19,6 +19,7 @@ export interface CheckOptions extends OutputOptions {
   readonly strict?: true;
 }
 
+/** Adds the options for linting and for the output format to a command. */
 export function checkOptions(command: Command): Command {
   return outputOptions(command)
     .option('--shellcheck <path>', 'path to ShellCheck 0.8 or newer', parseSingleValue)
@@ -31,7 +32,7 @@ export function checkOptions(command: Command): Command {
     );
 }
 
-function resolveChecks(options: CheckOptions, line: ProgressLine): Checks {
+function createLintSettings(options: CheckOptions, line: ProgressLine): Checks {
   return {
     enabled: options.lint,
     shellcheck: options.shellcheck ?? null,
@@ -54,13 +55,14 @@ export async function withBundle(
   if ((await printReport(outcome, options)) && result !== null) print(formatBundleResult(result));
 }
 
+/** Calls `make` while a progress line is shown on the terminal. */
 export async function withProgress<Made>(
   options: CheckOptions,
   make: (checks: Checks) => Promise<Made>,
 ): Promise<Made> {
   const line = progressLine();
   try {
-    return await make(resolveChecks(options, line));
+    return await make(createLintSettings(options, line));
   } finally {
     line.clear();
   }
@@ -72,7 +74,10 @@ const stateLabels = {
   same: 'matches this inventory',
 } as const;
 
-function formatReplaced({ manifest, keptAs }: Replaced, directory: string): readonly string[] {
+function formatReplacedBundle(
+  { manifest, keptAs }: Replaced,
+  directory: string,
+): readonly string[] {
   const old = join(dirname(directory), keptAs);
   return [
     `replaced the bundle sha256:${manifest.slice(0, 12)}…; if a recovery has begun with it, continue with the old one, which is now ${old}`,
@@ -92,7 +97,7 @@ export function formatBundleResult(result: NonNullable<CompileResult['result']>)
   lines.push(
     `${directory}: ${pluralize(scripts, 'recovery script')}, ${pluralize(files, 'file')}, ${stateLabels[result.state]}${describeAbsentHosts(result.absent)}`,
   );
-  if (result.replaced !== null) lines.push(...formatReplaced(result.replaced, directory));
+  if (result.replaced !== null) lines.push(...formatReplacedBundle(result.replaced, directory));
   lines.push(
     ...result.tools.map(({ architecture, name, version, ran }) => {
       const from = ran ? '' : ' (read from the binary, which was not run)';

@@ -33,7 +33,7 @@ export function chooseCommand(): Command {
     .option('--without <ids>', 'exclude hosts whose data is unreadable', parseIdList)
     .option(...toolsOption)
     .option(...strictOption);
-  return setHelp(checkOptions(command).action(run), {
+  return setHelp(checkOptions(command).action(runChooseCommand), {
     examples: {
       'plan choose evidence-*.json inventory.json': 'find the host with the highest etcd revision',
       'plan choose evidence-*.json inventory.json --lost host-3 --out recovery':
@@ -44,7 +44,7 @@ export function chooseCommand(): Command {
   });
 }
 
-async function run(
+async function runChooseCommand(
   files: readonly string[],
   options: ChooseOptions,
   command: Command,

@@ -9,9 +9,9 @@ export type Completion =
   | { readonly kind: 'words' | 'words-or-file'; readonly words: readonly string[] };
 
 export interface OptionModel {
-  /** As the help shows it, such as `--out <directory>`. */
+  /** The option as --help shows it, such as `--out <directory>`. */
   readonly flags: string;
-  /** Such as `-h`, or null. */
+  /** The option's short form, such as `-h`, or null if it has none. */
   readonly short: string | null;
   readonly long: string;
   readonly description: string;
@@ -29,7 +29,7 @@ interface ArgumentModel {
 export interface CommandModel {
   readonly name: string;
   readonly description: string;
-  /** As the help shows it, such as `plan compile [options] <inventory>`. */
+  /** The usage line as --help shows it, such as `plan compile [options] <inventory>`. */
   readonly usage: string;
   readonly arguments: readonly ArgumentModel[];
   readonly options: readonly OptionModel[];
@@ -41,7 +41,7 @@ export interface ProgramModel {
   readonly commands: readonly CommandModel[];
 }
 
-/** Completions by placeholder name, such as `<directory>`. */
+/** How the shell completes each kind of value. The key is the value's name in --help, as in `<directory>`. */
 const values: Readonly<Record<string, Completion>> = {
   inventory: { kind: 'file' },
   plan: { kind: 'file' },
@@ -59,7 +59,7 @@ const values: Readonly<Record<string, Completion>> = {
   url: { kind: 'none' },
 };
 
-/** Throws if a placeholder has no completion defined. */
+/** Describes every command for shell completion and the man page. Throws if a value has no completion defined. */
 export function buildCommandModel(program: Command): ProgramModel {
   return { plan: describeCommand(program), commands: program.commands.map(describeCommand) };
 }

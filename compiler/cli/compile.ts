@@ -36,7 +36,7 @@ export function compileCommand(): Command {
     .option('--diff', 'with --check: show the differences as a unified diff')
     .option(...toolsOption)
     .option(...strictOption);
-  return setHelp(checkOptions(command).action(run), {
+  return setHelp(checkOptions(command).action(runCompileCommand), {
     examples: {
       'plan compile inventory.json': 'write a bundle to a directory next to the inventory',
       'plan compile inventory.json --lost host-2,host-3 --out recovery':
@@ -48,7 +48,11 @@ export function compileCommand(): Command {
   });
 }
 
-async function run(inventory: string, options: CompileOptions, command: Command): Promise<void> {
+async function runCompileCommand(
+  inventory: string,
+  options: CompileOptions,
+  command: Command,
+): Promise<void> {
   const { lost = [], strict = false, out, check, diff = false, tools = null } = options;
   if (diff && check === undefined) exitWithUsage(command, '--diff requires --check DIRECTORY');
   const directory = check ?? out;

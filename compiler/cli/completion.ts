@@ -10,7 +10,7 @@ export function completionCommand(): Command {
   const command = new Command('completion')
     .description('Print a shell completion script.')
     .addArgument(new Argument('<shell>', 'target shell').choices(shells));
-  return setHelp(command.action(run), {
+  return setHelp(command.action(runCompletionCommand), {
     examples: {
       'source <(plan completion bash)': 'enable for this session; add it to ~/.bashrc to keep it',
       'plan completion zsh >~/.zfunc/_plan': 'install for zsh (the directory must be in $fpath)',
@@ -19,7 +19,11 @@ export function completionCommand(): Command {
   });
 }
 
-async function run(shell: (typeof shells)[number], _: unknown, command: Command): Promise<void> {
+async function runCompletionCommand(
+  shell: (typeof shells)[number],
+  _: unknown,
+  command: Command,
+): Promise<void> {
   const [{ buildCommandModel }, { bash, fish, zsh }] = await Promise.all([
     import('./command-model.ts'),
     import('./completion-scripts.ts'),

@@ -1,14 +1,14 @@
-// The commands that take the archives of `plan pack` to the hosts. plan only prints them.
+// Formats the SSH commands that copy the archives of `plan pack` to the hosts. plan prints them, but never runs them.
 
 import { basename } from 'node:path';
 import { retired } from '../cluster/hosts.ts';
 import type { Packed, PackedArchive } from '../pack/pack.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 
-/** Bundles are not unpacked into a home directory, so that whoever is on call can find them. */
+/** Where hosts keep their bundles. Unlike a home directory, this is a place that whoever is on call can find. */
 const bundlesDirectory = '/opt/plan';
 
-/** `user` is the SSH login, or null for the one that ssh chooses. */
+/** Returns the commands that install each host's archive. If the argument `user` is null, ssh chooses the login. */
 export function formatDeliveryCommands(packed: Packed, user: string | null): readonly string[] {
   const archives = packed.archives.filter(({ address }) => address !== null);
   const sudo = user === 'root' ? '' : 'sudo ';
@@ -19,7 +19,7 @@ export function formatDeliveryCommands(packed: Packed, user: string | null): rea
     return /^[\w.@:-]+$/u.test(destination) ? destination : quoteShellWord(destination);
   };
 
-  // The archive is copied in an SSH session of its own, because the session that runs sudo needs a terminal for the
+  // Use two SSH sessions: the first copies the archive, and the second installs it. sudo needs a terminal for its
   // password, and a terminal cannot carry binary data.
   const deliver = (archive: PackedArchive) => {
     const name = basename(archive.file);

@@ -10,16 +10,16 @@ export function diffCommand(): Command {
     .description('Show the differences between two bundles or plans.')
     .argument('<old>', 'bundle directory or plan.json')
     .argument('<new>', 'bundle directory or plan.json');
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runDiffCommand), {
     examples: {
       'plan diff recovery recovery-2':
-        'show what has changed in the inventory and with what effects, and then in the scripts',
+        'show the changes to the inventory, their effects, and the changes to the scripts',
     },
     exits: { 0: 'same', 1: 'different', 2: 'could not run' },
   });
 }
 
-async function run(old: string, now: string, options: OutputOptions): Promise<void> {
+async function runDiffCommand(old: string, now: string, options: OutputOptions): Promise<void> {
   const [{ openDiffInput }, { diffBundles }, { formatDiff }, { formatSummary, summarizeDiff }] =
     await Promise.all([
       import('../review/diff-input.ts'),

@@ -13,15 +13,19 @@ export function drillCommand(): Command {
     .addOption(
       new Option(
         '--situation <name>',
-        'whether the lost servers return, are destroyed, leave only a backup, or ran on behind a partition',
+        'what to practise: lost servers that return or are destroyed, restoring a backup, or a network partition',
       )
         .choices(['return', 'destroyed', 'backup', 'partition'])
         .default('return'),
     )
     .option('--lost <ids>', 'comma-separated hosts or zones to lose', parseIdList)
-    .option('--logs <directory>', "save the hosts' logs there, for plan record", parseOutputPath)
-    .option('--play', 'let a scripted operator do it, and print the transcript');
-  return setHelp(command.action(run), {
+    .option(
+      '--logs <directory>',
+      "save the hosts' logs in this directory, for plan record",
+      parseOutputPath,
+    )
+    .option('--play', 'let a scripted operator run the recovery, and print the transcript');
+  return setHelp(command.action(runDrillCommand), {
     examples: {
       'plan drill inventory.json': 'get a shell on a simulated survivor',
       'plan drill inventory.json --situation destroyed': 'practise replacing hosts',
@@ -37,7 +41,11 @@ export function drillCommand(): Command {
   });
 }
 
-async function run(path: string, options: DrillOptions, command: Command): Promise<void> {
+async function runDrillCommand(
+  path: string,
+  options: DrillOptions,
+  command: Command,
+): Promise<void> {
   if (!options.play && !process.stdin.isTTY)
     exitWithUsage(command, 'a drill needs a terminal, or --play');
   const { runDrill } = await import('../drill/drill.ts');

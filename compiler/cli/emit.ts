@@ -1,4 +1,4 @@
-// `plan emit` regenerates a bundle from its plan.
+// `plan emit` regenerates a bundle from its plan.json.
 
 import { Command } from 'commander';
 import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
@@ -13,12 +13,12 @@ export function emitCommand(): Command {
     .description('Regenerate a bundle from its plan.json.')
     .argument('<plan>', 'plan.json of a bundle')
     .requiredOption('--out <directory>', 'write the bundle to this directory');
-  return setHelp(checkOptions(command).action(run), {
+  return setHelp(checkOptions(command).action(runEmitCommand), {
     examples: { 'plan emit recovery/plan.json --out again': 'write the same bundle to again/' },
   });
 }
 
-async function run(file: string, options: EmitOptions): Promise<void> {
+async function runEmitCommand(file: string, options: EmitOptions): Promise<void> {
   const { emitFromPlan } = await import('../pipeline/compile.ts');
   const destination = { directory: options.out, compareOnly: false };
   await withBundle(options, (checks) => emitFromPlan(file, destination, checks));

@@ -41,7 +41,7 @@ function detectOutputFormat(args: readonly string[]): OutputOptions {
   return format === undefined ? {} : { format };
 }
 
-/** Ignores a closed pipe, but fails on other write errors such as a full disk. */
+/** Makes plan fail if it cannot write its output, for example on a full disk. A closed pipe is not an error. */
 export function watchOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
@@ -55,7 +55,8 @@ export function watchOutput(): void {
 }
 
 /**
- * Exits on a signal even if plan is PID 1 in a container, where the kernel delivers only signals that have a handler.
+ * Lets signals stop plan when it runs as PID 1 in a container. The kernel sends PID 1 only the signals that it handles,
+ * so this installs handlers.
  */
 export function watchSignals(): void {
   if (process.pid === 1) cleanUpOnExit(() => {});

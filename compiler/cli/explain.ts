@@ -18,7 +18,7 @@ export function explainCommand(): Command {
   const command = new Command('explain')
     .description('Explain a diagnostic code, or list the steps of a plan.')
     .argument('[what]', 'a code such as INV034, a word from its title, a bundle or a plan.json');
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runExplainCommand), {
     examples: {
       'plan explain': 'list all codes',
       'plan explain INV034': 'explain this code',
@@ -28,7 +28,7 @@ export function explainCommand(): Command {
   });
 }
 
-async function run(
+async function runExplainCommand(
   what: string | undefined,
   options: OutputOptions,
   command: Command,
@@ -58,8 +58,8 @@ async function listCodes(options: OutputOptions): Promise<void> {
 }
 
 /**
- * Explains the diagnostics whose titles contain a word. The JSON result is always the first match, with all matches in
- * `matches`, so that its type stays the same if a later release has more such titles.
+ * Explains the diagnostic codes whose titles contain the user's search word. The JSON result describes the first match,
+ * and lists every match in `matches`. The result thus has the same shape for one match as for several.
  */
 async function explainMatches(
   first: Code,

@@ -4,10 +4,10 @@ import type { Diagnostic } from '../diagnostics/diagnostic.ts';
 import { escapeInvisible } from '../text/characters.ts';
 
 export function formatGithubAnnotations(diagnostics: readonly Diagnostic[]): string {
-  return diagnostics.map(line).join('');
+  return diagnostics.map(formatAnnotation).join('');
 }
 
-function line({ severity, code, file, what, why, remedy, ...at }: Diagnostic): string {
+function formatAnnotation({ severity, code, file, what, why, remedy, ...at }: Diagnostic): string {
   const properties = {
     file,
     line: at.line,
@@ -22,18 +22,18 @@ function line({ severity, code, file, what, why, remedy, ...at }: Diagnostic): s
   };
   const list = Object.entries(properties)
     .filter(([, value]) => value !== null)
-    .map(([key, value]) => `${key}=${property(escapeInvisible(String(value)))}`);
+    .map(([key, value]) => `${key}=${escapeProperty(escapeInvisible(String(value)))}`);
   const message = [what, `why: ${why}`, `fix: ${remedy}`].map((text) =>
-    data(escapeInvisible(text)),
+    escapeMessage(escapeInvisible(text)),
   );
   const command = severity === 'note' ? 'notice' : severity;
   return `::${command} ${list.join(',')}::${message.join('%0A')}\n`;
 }
 
-function data(text: string): string {
+function escapeMessage(text: string): string {
   return text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
 }
 
-function property(text: string): string {
-  return data(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
+function escapeProperty(text: string): string {
+  return escapeMessage(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
 }

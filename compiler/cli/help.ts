@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 
 /** The examples, exit statuses and remark that `--help` and the man page show for a command. */
 export interface Help {
-  /** Descriptions keyed by command line. */
+  /** Maps each example command line to its description. */
   readonly examples: Readonly<Record<string, string>>;
   /** Overrides the default meanings of the exit statuses. */
   readonly exits?: Exits;
@@ -24,7 +24,7 @@ const described = new WeakMap<Command, Required<Help>>();
 export function setHelp(command: Command, help: Help): Command {
   const complete = { exits: defaultExits, remark: '', ...help };
   described.set(command, complete);
-  return command.addHelpText('after', () => afterOptions(complete));
+  return command.addHelpText('after', () => formatHelpFooter(complete));
 }
 
 export function getHelp(command: Command): Required<Help> {
@@ -37,12 +37,12 @@ export function formatExitStatuses({ exits }: Required<Help>): string {
     .join('; ')}.`;
 }
 
-/** Commander strips the style when colour is disabled. */
+/** Makes text bold in --help. Commander removes the escape codes when colour is disabled. */
 export function bold(text: string): string {
   return `\u001b[1m${text}\u001b[22m`;
 }
 
-function afterOptions(help: Required<Help>): string {
+function formatHelpFooter(help: Required<Help>): string {
   const examples = Object.entries(help.examples);
   return [
     '',

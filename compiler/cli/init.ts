@@ -51,7 +51,7 @@ export function initCommand(): Command {
         'compare this inventory with the cluster instead of writing one',
       ).conflicts(['example', 'fromStack', 'cluster', 'out']),
     );
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runInitCommand), {
     examples: {
       'plan init --from http://host-1:3000 --from-stack stack.yaml':
         'combine the API with the stack file',
@@ -75,7 +75,7 @@ export function initCommand(): Command {
   });
 }
 
-async function run(options: InitOptions, command: Command): Promise<void> {
+async function runInitCommand(options: InitOptions, command: Command): Promise<void> {
   const {
     example = false,
     from,
@@ -132,7 +132,7 @@ async function promptForPlaceholders(draft: string): Promise<string> {
   const { answerQuestions } = await import('../init/prompts.ts');
   const prompter = openPrompter();
   prompter.say(
-    'Enter accepts the value in brackets. Ctrl-D leaves the other questions in the file.',
+    'Enter accepts the value in brackets. Ctrl-D skips the remaining questions, which you can answer in the file.',
   );
   return answerQuestions(draft, prompter).finally(prompter.close);
 }

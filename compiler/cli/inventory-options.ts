@@ -6,6 +6,7 @@ export interface InventoryOptions {
   readonly lost?: readonly string[];
 }
 
+/** Creates a command that takes an inventory file and the option --lost. */
 export function inventoryCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
@@ -35,7 +36,7 @@ export function parseIdList(ids: string, before: readonly string[] = []): readon
   return [...before, ...given];
 }
 
-/** Passes an empty --lost through, so that the inventory rules can warn about it. */
+/** Parses --lost. An empty value is accepted here, so that validation of the inventory can warn about it. */
 function parseLostIds(ids: string, before: readonly string[] = []): readonly string[] {
   const given = ids.split(',').filter((id) => id.trim() !== '');
   return given.length === 0 ? [...before, ''] : parseIdList(given.join(), before);
@@ -48,7 +49,7 @@ export function parseSingleValue(given: string, before?: string): string {
   return requireValue(given);
 }
 
-/** Rejects a literal "~", which some shells do not expand after `--out=`. */
+/** Parses an output path. Rejects a leading "~", because some shells do not expand it after `--out=`. */
 export function parseOutputPath(given: string, before?: string): string {
   const path = parseSingleValue(given, before);
   if (!path.startsWith('~')) return path;

@@ -6,7 +6,7 @@ import { print } from './output.ts';
 
 export function manCommand(): Command {
   const command = new Command('man').description('Print the manual page.');
-  return setHelp(command.action(run), {
+  return setHelp(command.action(runManCommand), {
     examples: {
       'plan man | man -l -': 'read it',
       'plan man >/usr/local/share/man/man1/plan.1': 'install it, for "man plan"',
@@ -14,7 +14,7 @@ export function manCommand(): Command {
   });
 }
 
-async function run(_: unknown, command: Command): Promise<void> {
+async function runManCommand(_: unknown, command: Command): Promise<void> {
   const [{ buildCommandModel }, { renderManPage }] = await Promise.all([
     import('./command-model.ts'),
     import('./manual.ts'),

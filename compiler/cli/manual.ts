@@ -13,19 +13,19 @@ export function renderManPage({ plan, commands }: ProgramModel): string {
     ...commands.flatMap(({ usage }) => ['.br', escapeRoff(usage)]),
     '.SH DESCRIPTION',
     escapeRoff(plan.description),
-    ...paragraphs(description),
+    ...formatParagraphs(description),
     '.SH WORKFLOW',
-    ...Object.entries(workflow).flatMap(([when, steps]) => entry(when, steps)),
+    ...Object.entries(workflow).flatMap(([when, steps]) => formatListEntry(when, steps)),
     '.SH COMMANDS',
-    ...commands.flatMap(commandSection),
+    ...commands.flatMap(formatCommandSection),
     '.SH EXIT STATUS',
     escapeRoff(`Unless a command says otherwise: ${formatExitStatuses(getHelp(plan.definition))}`),
     '.SH FILES',
-    ...Object.entries(files).flatMap(([path, purpose]) => entry(path, purpose)),
+    ...Object.entries(files).flatMap(([path, purpose]) => formatListEntry(path, purpose)),
     '.SH ENVIRONMENT',
-    ...entry('NO_COLOR', 'Disables colour when set to a non-empty value.'),
-    ...entry('FORCE_COLOR', 'Enables colour in pipes and files. 0 disables colour.'),
-    ...entry('TERM', '"dumb" disables colour and the progress line.'),
+    ...formatListEntry('NO_COLOR', 'Disables colour when set to a non-empty value.'),
+    ...formatListEntry('FORCE_COLOR', 'Enables colour in pipes and files. 0 disables colour.'),
+    ...formatListEntry('TERM', '"dumb" disables colour and the progress line.'),
     '.SH SEE ALSO',
     escapeRoff('"plan explain" lists the codes of all diagnostics, and explains each.'),
     '.BR docker (1),',
@@ -60,14 +60,16 @@ const files = {
     'On each host: the log, the recovery state and the data saved for rollback.',
 };
 
-function commandSection(command: CommandModel): readonly string[] {
+function formatCommandSection(command: CommandModel): readonly string[] {
   const { usage, description: words, options, definition } = command;
   const help = getHelp(definition);
   return [
     `.SS ${escapeRoff(usage)}`,
     escapeRoff(words),
-    ...command.arguments.flatMap((argument) => entry(argument.name, argument.description)),
-    ...options.flatMap(optionEntry),
+    ...command.arguments.flatMap((argument) =>
+      formatListEntry(argument.name, argument.description),
+    ),
+    ...options.flatMap(formatOptionEntry),
     ...Object.entries(help.examples).flatMap(([line, does]) => {
       return [
         '.PP',
@@ -82,19 +84,19 @@ function commandSection(command: CommandModel): readonly string[] {
     }),
     '.PP',
     escapeRoff(`Exit status: ${formatExitStatuses(help)}`),
-    ...(help.remark === '' ? [] : paragraphs([help.remark])),
+    ...(help.remark === '' ? [] : formatParagraphs([help.remark])),
   ];
 }
 
-function optionEntry({ flags, description: words }: OptionModel): readonly string[] {
-  return entry(flags, words);
+function formatOptionEntry({ flags, description: words }: OptionModel): readonly string[] {
+  return formatListEntry(flags, words);
 }
 
-function entry(name: string, words: string): readonly string[] {
+function formatListEntry(name: string, words: string): readonly string[] {
   return ['.TP', `.B ${escapeRoff(name)}`, escapeRoff(words)];
 }
 
-function paragraphs(all: readonly string[]): readonly string[] {
+function formatParagraphs(all: readonly string[]): readonly string[] {
   return all.flatMap((each) => ['.PP', escapeRoff(each)]);
 }
 

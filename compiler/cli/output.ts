@@ -15,6 +15,7 @@ export interface OutputOptions {
   readonly json?: true;
 }
 
+/** Adds the options --format and --json to a command. */
 export function outputOptions(command: Command): Command {
   return command
     .addOption(
@@ -26,12 +27,12 @@ export function outputOptions(command: Command): Command {
 /** The maximum number of diagnostics printed in any format. */
 const maxDiagnostics = 50;
 
-/** The version of the JSON form. Within one version, fields are only added. */
+/** The version of the JSON output format. Within one version, fields may be added, but never changed or removed. */
 const reportFormat = 'report/1';
 
 /**
- * Writes to standard output. Control characters are escaped on a terminal, because the text may
- * come from untrusted files. A stored plan can have a password in a URL, which must not reach a log.
+ * Writes to standard output. On a terminal, control characters are escaped, because the text may come from untrusted
+ * files. Passwords in URLs are always masked, because an old plan.json may contain one, and the output may be logged.
  */
 export function print(given: string): void {
   const text = maskUrlPasswords(given);

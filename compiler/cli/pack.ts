@@ -25,7 +25,7 @@ export function packCommand(): Command {
       '--user <name>',
       'SSH login for the printed commands, which use sudo unless it is root',
     );
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runPackCommand), {
     examples: {
       'plan pack recovery': 'write recovery-packed/CLUSTER-HOST.tar.gz for each host',
       'plan pack recovery --user admin': 'print commands that log in as admin',
@@ -33,11 +33,11 @@ export function packCommand(): Command {
     },
     exits: { 0: 'packed', 1: 'the bundle does not match its SHA256SUMS', 2: 'could not run' },
     remark:
-      'Archives are reproducible. Those of an earlier bundle are moved to a subdirectory, replaced-N.',
+      'Archives are reproducible. The archives of an earlier bundle are moved to a subdirectory, replaced-N.',
   });
 }
 
-async function run(directory: string, options: PackOptions): Promise<void> {
+async function runPackCommand(directory: string, options: PackOptions): Promise<void> {
   const line = progressLine();
   const { packBundle } = await import('../pack/pack.ts');
   const { out = null, sign: key = null } = options;
@@ -51,7 +51,7 @@ async function run(directory: string, options: PackOptions): Promise<void> {
     print(formatPackResult(packed.result, options.user ?? null));
 }
 
-/** Includes verification commands that need only tar and coreutils. */
+/** Formats the list of archives, and the commands to verify them. Those commands need only tar and coreutils. */
 function formatPackResult(result: Packed, user: string | null): string {
   const { archives, folder, manifest, signed, replaced } = result;
   const [first] = archives;

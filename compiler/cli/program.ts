@@ -24,7 +24,7 @@ import { schemaCommand } from './schema.ts';
 import { validateCommand } from './validate.ts';
 import { verifyCommand } from './verify.ts';
 
-/** The commands by task, in help order. Each imports its implementation only when it runs. */
+/** The commands, grouped as in --help. Each command imports its implementation only when it runs. */
 const commandGroups = {
   'Create a bundle:': [initCommand, validateCommand, compileCommand, emitCommand],
   'Review and distribute it:': [
@@ -61,8 +61,8 @@ export function createProgram(): Command {
   plan.hook('preAction', (_, command) => {
     if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
-  // The path is added with addHelpText, not as a `remark`, because remarks also go into the man page, which must not
-  // depend on where plan is installed.
+  // Add the manual's path with addHelpText, not as a `remark`. Remarks also go into the man page, which must not depend
+  // on where plan is installed.
   const manual = fileURLToPath(new URL('templates/manual/README.md', packageRoot));
   return setHelp(plan, {
     examples: {

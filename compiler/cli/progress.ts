@@ -8,12 +8,13 @@ export interface ProgressLine {
   readonly clear: () => void;
 }
 
-/** A line on standard error. It does nothing unless that is a terminal. */
+/** Creates a progress line on standard error. Nothing is shown unless standard error is a terminal. */
 export function progressLine(): ProgressLine {
   const began = performance.now();
-  // The cursor and the keyboard are left alone, so that Ctrl-C ends plan at once, and ssh-keygen can ask for a passphrase.
+  // Do not let the spinner hide the cursor or capture the keyboard. Ctrl-C must end plan at once, and ssh-keygen must
+  // be able to ask for a passphrase.
   const spinner = ora({
-    // On a terminal that reports no width, ora would erase lines without end.
+    // Show nothing on a terminal that reports a width of 0, because ora would erase lines forever.
     isSilent: !canRewrite(process.stderr) || process.stderr.columns === 0,
     isEnabled: true,
     hideCursor: false,

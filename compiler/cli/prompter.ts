@@ -6,7 +6,7 @@ import { escapeInvisible } from '../text/characters.ts';
 
 /** Starts reading answers from standard input. The caller must close the returned prompter. */
 export function openPrompter(): Prompter & { readonly close: () => void } {
-  // The terminal does the line editing, and turns Ctrl-C into a signal as it does elsewhere.
+  // With `terminal: false`, readline leaves line editing to the terminal, and Ctrl-C still sends a signal.
   const input = createInterface({ input: process.stdin, terminal: false });
   const lines = input[Symbol.asyncIterator]();
   return {

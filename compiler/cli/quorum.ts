@@ -12,7 +12,7 @@ export function quorumCommand(): Command {
     'quorum',
     'Show whether quorum survives the loss of hosts, or of each zone.',
   );
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runQuorumCommand), {
     examples: {
       'plan quorum inventory.json':
         'show how many server failures the cluster tolerates, and what the loss of each zone does',
@@ -29,7 +29,10 @@ export function quorumCommand(): Command {
   });
 }
 
-async function run(file: string, options: OutputOptions & InventoryOptions): Promise<void> {
+async function runQuorumCommand(
+  file: string,
+  options: OutputOptions & InventoryOptions,
+): Promise<void> {
   const { reportQuorum } = await import('../pipeline/validate.ts');
   const found = await reportQuorum(file, options.lost ?? []);
   if ((await printReport(found, options)) && found.result !== null)
@@ -55,7 +58,7 @@ function formatQuorum(report: QuorumReport): string {
         ? 'One more server failure would lose quorum.'
         : `The cluster tolerates the loss of ${pluralize(spare, more)}.`,
     );
-    // A zone whose hosts are all down already has nothing left to lose.
+    // Skip any zone whose hosts are all down already, because losing it would change nothing.
     for (const loss of quorum.zones.filter(({ hosts }) => !hosts.every((id) => down.has(id))))
       lines.push('', ...formatZoneLoss(loss, report));
   }
@@ -77,7 +80,9 @@ function formatZoneLoss(
     `If zone ${zone} is lost${lost.length > 0 ? ' too' : ''}: ${outcome}`,
     `  goes down: ${gone.join('; ')}`,
     `  stays up: ${alive.join(', ') || 'no server'} (${alive.length} of ${servers.length}, quorum needs ${threshold})`,
-    ...(unplaced.length === 0 ? [] : [`  may go down too, having no zone: ${unplaced.join(', ')}`]),
+    ...(unplaced.length === 0
+      ? []
+      : [`  may go down too, because their zone is unknown: ${unplaced.join(', ')}`]),
     ...(next === null
       ? []
       : [

@@ -11,7 +11,7 @@ export function recordCommand(): Command {
   const command = new Command('record')
     .description("Merge the hosts' logs into a summary and a timeline.")
     .argument('<files...>', "plan-recovery/log from each host's data directory");
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runRecordCommand), {
     examples: {
       'plan record host-1.log host-2.log > timeline.md': 'write a timeline for the post-mortem',
     },
@@ -19,7 +19,7 @@ export function recordCommand(): Command {
   });
 }
 
-async function run(files: readonly string[], options: OutputOptions): Promise<void> {
+async function runRecordCommand(files: readonly string[], options: OutputOptions): Promise<void> {
   const [{ readRecord }, { formatTimeline, buildTimeline }] = await Promise.all([
     import('../record/read.ts'),
     import('../record/timeline.ts'),

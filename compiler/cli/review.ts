@@ -23,11 +23,11 @@ export function reviewCommand(): Command {
     )
     .option(
       '--subject <name>',
-      'with --digests: only this module of the library, such as base, or scripts for the rest',
+      'with --digests: only this module of shared functions, such as "base"; "scripts" selects everything else',
       parseSingleValue,
     )
     .option('--usual', 'only the changes and the code of the usual recovery');
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runReviewCommand), {
     examples: {
       'plan review recovery': 'show every change that its scripts can make',
       'plan review recovery --usual': 'show only what the usual recovery changes',
@@ -41,11 +41,15 @@ export function reviewCommand(): Command {
       2: 'could not run',
     },
     remark:
-      '--known ignores documents such as the runbook. It lists a changed setting or host once, and not in every script that has its value.',
+      '--known ignores documents such as the runbook. A changed setting or host is listed once, even if many scripts contain it.',
   });
 }
 
-async function run(directory: string, options: ReviewOptions, command: Command): Promise<void> {
+async function runReviewCommand(
+  directory: string,
+  options: ReviewOptions,
+  command: Command,
+): Promise<void> {
   const { subject, usual, digests } = options;
   const known = options.known ?? null;
   if (subject !== undefined && !digests) exitWithUsage(command, '--subject needs --digests');

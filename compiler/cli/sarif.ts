@@ -9,8 +9,8 @@ import { getVersion } from '../package/version.ts';
 
 export function buildSarifLog(diagnostics: readonly Diagnostic[]): Log {
   const used = [...new Set(diagnostics.map(({ code }) => code))].sort();
-  const driver = { name: 'plan', semanticVersion: getVersion(), rules: used.map(rule) };
-  const results = diagnostics.map((each) => resultOf(each, used.indexOf(each.code)));
+  const driver = { name: 'plan', semanticVersion: getVersion(), rules: used.map(buildSarifRule) };
+  const results = diagnostics.map((each) => buildSarifResult(each, used.indexOf(each.code)));
   return {
     $schema: 'https://json.schemastore.org/sarif-2.1.0.json',
     version: '2.1.0',
@@ -18,7 +18,7 @@ export function buildSarifLog(diagnostics: readonly Diagnostic[]): Log {
   };
 }
 
-function rule(code: Code): ReportingDescriptor {
+function buildSarifRule(code: Code): ReportingDescriptor {
   const { title, explain, severity } = codes[code];
   return {
     id: code,
@@ -29,7 +29,7 @@ function rule(code: Code): ReportingDescriptor {
   };
 }
 
-function resultOf(given: Diagnostic, ruleIndex: number): Result {
+function buildSarifResult(given: Diagnostic, ruleIndex: number): Result {
   const { code, severity, what, why, remedy, file, line, column, endLine, endColumn } = given;
   const region =
     line === null || column === null
@@ -47,12 +47,14 @@ function resultOf(given: Diagnostic, ruleIndex: number): Result {
     ruleIndex,
     level: severity,
     message: { text: `${what}\n${why}\n${remedy}` },
-    locations: [{ physicalLocation: { artifactLocation: { uri: uriOf(file) }, ...region } }],
+    locations: [
+      { physicalLocation: { artifactLocation: { uri: convertPathToUri(file) }, ...region } },
+    ],
   };
 }
 
-/** Keeps relative paths relative, so that they resolve in the user's repository. */
-function uriOf(file: string): string {
+/** Converts a path to a URI. A relative path stays relative, so that it resolves in the user's repository. */
+function convertPathToUri(file: string): string {
   if (isAbsolute(file)) return pathToFileURL(file).href;
   return file.split('/').map(encodeURIComponent).join('/');
 }

@@ -9,7 +9,7 @@ export function schemaCommand(): Command {
     .description('Print the JSON Schema of an inventory, plan or report.')
     .option('--plan', 'print the schema of plan.json')
     .addOption(new Option('--evidence', 'print the schema of triage.sh --json').conflicts('plan'));
-  return setHelp(command.action(run), {
+  return setHelp(command.action(runSchemaCommand), {
     examples: {
       'plan schema >inventory.schema.json':
         'save the schema for your editor; reference it in $schema',
@@ -17,11 +17,14 @@ export function schemaCommand(): Command {
   });
 }
 
-async function run(options: { readonly plan?: true; readonly evidence?: true }): Promise<void> {
-  print(`${JSON.stringify(await schemaFor(options), null, 2)}\n`);
+async function runSchemaCommand(options: {
+  readonly plan?: true;
+  readonly evidence?: true;
+}): Promise<void> {
+  print(`${JSON.stringify(await loadRequestedSchema(options), null, 2)}\n`);
 }
 
-async function schemaFor({
+async function loadRequestedSchema({
   plan,
   evidence,
 }: {

@@ -2,7 +2,7 @@
 
 type Stream = Pick<typeof process.stderr, 'isTTY'>;
 
-/** NO_COLOR and FORCE_COLOR override terminal detection. */
+/** Whether to use colour on this stream. NO_COLOR and FORCE_COLOR override the detection of a terminal. */
 export function colourOn(stream: Stream, env: NodeJS.ProcessEnv = process.env): boolean {
   const { NO_COLOR = '', FORCE_COLOR = '' } = env;
   if (NO_COLOR !== '' || FORCE_COLOR === '0' || FORCE_COLOR === 'false') return false;

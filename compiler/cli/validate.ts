@@ -12,7 +12,7 @@ interface ValidateOptions extends OutputOptions, InventoryOptions {
 
 export function validateCommand(): Command {
   const command = inventoryCommand('validate', 'Check an inventory without compiling it.');
-  return setHelp(outputOptions(command.option(...strictOption)).action(run), {
+  return setHelp(outputOptions(command.option(...strictOption)).action(runValidateCommand), {
     examples: {
       'plan validate inventory.json': 'report all problems at once',
       'plan validate inventory.json --strict --format github':
@@ -21,7 +21,7 @@ export function validateCommand(): Command {
   });
 }
 
-async function run(file: string, options: ValidateOptions): Promise<void> {
+async function runValidateCommand(file: string, options: ValidateOptions): Promise<void> {
   const { validateInventoryFile } = await import('../pipeline/validate.ts');
   const found = await validateInventoryFile(file, options.lost ?? [], options.strict === true);
   if (!(await printReport(found, options)) || found.result === null) return;

@@ -26,7 +26,7 @@ export function verifyCommand(): Command {
       'require a signature by a key in this file (see ssh-keygen)',
     )
     .option('--identity <name>', 'expected signer in the allowed signers file');
-  return setHelp(outputOptions(command).action(run), {
+  return setHelp(outputOptions(command).action(runVerifyCommand), {
     examples: {
       'plan verify recovery-packed/acme-host-1.tar.gz': 'verify every checksum without unpacking',
       'plan verify recovery --digest 3f1d...': 'also check that this is the reviewed bundle',
@@ -39,7 +39,11 @@ export function verifyCommand(): Command {
   });
 }
 
-async function run(target: string, options: VerifyOptions, command: Command): Promise<void> {
+async function runVerifyCommand(
+  target: string,
+  options: VerifyOptions,
+  command: Command,
+): Promise<void> {
   const { allowedSigners: allowed, identity } = options;
   // Accept the digest with or without the prefix that plan prints.
   const digest = options.digest?.toLowerCase().replace(/^sha256:/u, '') ?? null;

@@ -8,15 +8,15 @@ export type ValueOf<Schema extends z.ZodType> = Frozen<z.output<Schema>>;
 type Frozen<T> = { readonly [Key in keyof T]: Frozen<T[Key]> };
 
 /**
- * One line of text without control, format (bidirectional overrides), surrogate or line-separator
- * characters: a line feed would end a comment of a script.
+ * One line of printable text. Control characters, line separators and the like are rejected, because a line break would
+ * end a comment in a generated script.
  */
 export const line = z.string().regex(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u);
 /**
  * A value that bash reads as one word without quotes, such as an address or the name of a service, stack or account.
  */
 export const word = line.regex(/^[A-Za-z0-9_.:@-]+$/u);
-/** A host id, a cluster name, a plan name. */
+/** The format of a host id, a cluster name or the name in plan.json. */
 export const id = line.regex(/^[a-z0-9][a-z0-9-]*$/u);
 export const absolutePath = line.regex(/^\//u);
 const port = z.int().min(1).max(65535).meta({ description: 'A TCP port.', 'x-unit': 'TCP port' });
@@ -26,8 +26,8 @@ export const hostMode = z.enum(['server', 'client']);
 export type HostMode = ValueOf<typeof hostMode>;
 
 /**
- * The state `retired` is spelled `gone` in plans and JSON output. Changing the spelling would change the digest of
- * every plan with such a host.
+ * The state of a retired host is spelled `gone` in plan.json and in JSON output. Another spelling would change the
+ * digest of every plan.json that has such a host.
  */
 export const retired = 'gone';
 
@@ -35,7 +35,7 @@ export const retired = 'gone';
 export const hostState = z.enum(['alive', 'returning', 'replaced', retired, 'lost']);
 export type HostState = ValueOf<typeof hostState>;
 
-/** The state as people read it. */
+/** Returns a host's state as messages show it: `gone` becomes `retired`. */
 export function formatHostState(state: HostState): string {
   return state === retired ? 'retired' : state;
 }
@@ -45,7 +45,7 @@ const hostPorts = z.strictObject({ api: port, etcdClient: port, etcdPeer: port }
 /** One host of the cluster, with the defaults filled in. */
 export const resolvedHost = z.strictObject({
   id,
-  /** IPv4, IPv6 (without brackets and zone) or host names; the first is the preferred one. */
+  /** The host's IP addresses or DNS names, the preferred one first. IPv6 addresses have no brackets and no `%zone`. */
   addresses: z.tuple([word], word),
   mode: hostMode,
   dataDirectory: absolutePath,
@@ -54,7 +54,7 @@ export const resolvedHost = z.strictObject({
   service: word,
   /** Contents of /etc/machine-id. If null, scripts identify the host by address. */
   machineId: word.nullable(),
-  /** Null only in an inventory that was written before an incident, in which no host has a state. */
+  /** The host's state during an incident. In an inventory from before an incident, every host's state is null. */
   state: hostState.nullable(),
   notes: z.string().nullable(),
   /**
@@ -66,12 +66,12 @@ export const resolvedHost = z.strictObject({
 export type Host = ValueOf<typeof resolvedHost>;
 export type HostId = Host['id'];
 
-/** Orders ids naturally, host-2 before host-10; never 0 for different ids, no locale involved. */
+/** Orders ids naturally, such as host-2 before host-10, in any locale. Different ids never compare as equal. */
 export function compareIds(a: string, b: string): number {
   const as = a.match(/[0-9]+|[^0-9]+/gu) ?? [];
   const bs = b.match(/[0-9]+|[^0-9]+/gu) ?? [];
   for (let i = 0; i < Math.min(as.length, bs.length); i += 1) {
-    const order = compareChunks(as[i] ?? '', bs[i] ?? '');
+    const order = compareIdParts(as[i] ?? '', bs[i] ?? '');
     if (order !== 0) return order;
   }
   if (as.length !== bs.length) return as.length - bs.length;
@@ -84,13 +84,14 @@ export function compareHosts(a: Pick<Host, 'id' | 'mode'>, b: Pick<Host, 'id' | 
   return compareIds(a.id, b.id);
 }
 
-function compareChunks(a: string, b: string): number {
+function compareIdParts(a: string, b: string): number {
   const digits = /^[0-9]/u;
   if (!digits.test(a) || !digits.test(b)) return compareText(a, b);
   const [left, right] = [a.replace(/^0+/u, ''), b.replace(/^0+/u, '')];
   return left.length - right.length || compareText(left, right);
 }
 
+/** Returns the end of a message that names the hosts whose scripts this copy of a bundle lacks. */
 export function describeAbsentHosts(absent: readonly string[]): string {
   return absent.length === 0 ? '' : `, excluding scripts for ${absent.join(', ')}`;
 }

@@ -11,7 +11,7 @@ interface Choosable {
   readonly recovery: { readonly host: string | null; readonly because?: string };
 }
 
-/** The quorum assessment. Ids are in natural order. */
+/** Whether the cluster has quorum, and which servers are up. Ids are sorted, with host-2 before host-10. */
 export const quorumObject = z.strictObject({
   servers: z.array(id),
   /** Server hosts in any state but alive. */
@@ -19,16 +19,20 @@ export const quorumObject = z.strictObject({
   alive: z.array(id),
   /** The size of a majority, floor(N/2)+1. A write needs this many votes, and a recovery aims for this many servers. */
   threshold: z.int(),
-  /** Lost when alive < threshold; unknown before an incident, when no state is declared. */
+  /** `lost` if fewer than `threshold` servers are alive. `unknown` before an incident, when hosts have no state. */
   verdict: z.enum(['lost', 'kept', 'unknown']),
-  /** Such as `Quorum lost: 2 of 5 servers are up, 3 are required`. */
+  /** The verdict as a message, such as `Quorum lost: 2 of 5 servers are up, 3 are required`. */
   words: line,
 });
 export type Quorum = ValueOf<typeof quorumObject>;
 
 /**
- * How the recovery host was chosen: `named` in the inventory, the `only` survivor, the first
- * survivor by id `order`, a `replaced` machine, or `each` server in a pre-incident bundle.
+ * How the recovery host was chosen:
+ * - `named`: the inventory names it.
+ * - `only`: it is the only surviving server.
+ * - `order`: it is the first surviving server by id.
+ * - `replaced`: no server survived, so it is a replacement machine.
+ * - `each`: there is no incident yet, so any server can become the recovery host.
  */
 export const recoveryChosen = z.enum(['named', 'only', 'order', 'replaced', 'each']);
 
@@ -38,7 +42,7 @@ interface RecoveryChoice {
   readonly because: string;
 }
 
-/** The default reason for a recovery host that the inventory names. Stored plan.json files have this exact text. */
+/** The reason to show if the inventory names the recovery host. Keep this text: stored plan.json files contain it. */
 export const namedBecause = 'named in the inventory';
 
 /** Returns the size of a majority. */
@@ -46,20 +50,25 @@ export function quorumSize(members: number): number {
   return Math.floor(members / 2) + 1;
 }
 
-/** Whether the inventory declares the state of its hosts. One that was written before an incident does not. */
+/** Whether the inventory declares the state of its hosts, which it does only during an incident. */
 export function hasHostStates(inventory: { readonly hosts: readonly Voter[] }): boolean {
   return inventory.hosts.some(({ state }) => state !== null);
 }
 
 /** Decides whether enough servers are alive for quorum. Client hosts do not count. */
 export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Quorum {
-  const servers = sorted(inventory.hosts).filter(({ mode }) => mode === 'server');
+  const servers = sortHosts(inventory.hosts).filter(({ mode }) => mode === 'server');
   const alive = servers.filter(isAlive);
   const lost = servers.filter((host) => !isAlive(host));
   const votes = quorumSize(servers.length);
   const required = `${votes} ${votes === 1 ? 'is' : 'are'} required`;
   const total = pluralize(servers.length, 'server');
-  const counted = { servers: ids(servers), lost: ids(lost), alive: ids(alive), threshold: votes };
+  const counted = {
+    servers: listIds(servers),
+    lost: listIds(lost),
+    alive: listIds(alive),
+    threshold: votes,
+  };
   if (!hasHostStates(inventory)) {
     const words = `No losses declared: ${total}, ${required} for quorum`;
     return { ...counted, verdict: 'unknown', words };
@@ -70,11 +79,13 @@ export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Q
   return { ...counted, verdict, words };
 }
 
-/** Chooses the host that the inventory names, or else the first surviving server, or else the first replaced one. */
+/**
+ * Chooses the recovery host: the inventory's choice, else the first surviving server, else the first replaced server.
+ */
 export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null {
   const { host: named, because = namedBecause } = inventory.recovery;
   if (named !== null) return { host: named, chosen: 'named', because };
-  const servers = sorted(inventory.hosts).filter(({ mode }) => mode === 'server');
+  const servers = sortHosts(inventory.hosts).filter(({ mode }) => mode === 'server');
   const alive = servers.filter(isAlive);
   const replaced = servers.filter(({ state }) => state === 'replaced');
   const [first] = alive.length > 0 ? alive : replaced;
@@ -97,7 +108,7 @@ export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null 
       };
 }
 
-/** Like chooseRecoveryHost, but leaves the choice open before an incident, unless the inventory names a host. */
+/** Chooses the recovery host for plan.json. Before an incident, the host is null, unless the inventory names one. */
 export function planRecoveryHost(inventory: Choosable) {
   if (hasHostStates(inventory) || inventory.recovery.host !== null)
     return chooseRecoveryHost(inventory);
@@ -112,10 +123,10 @@ function isAlive({ state }: Voter): boolean {
   return state === null || state === 'alive';
 }
 
-function sorted(hosts: readonly Voter[]): readonly Voter[] {
+function sortHosts(hosts: readonly Voter[]): readonly Voter[] {
   return [...hosts].sort(compareHosts);
 }
 
-function ids(hosts: readonly Voter[]): readonly string[] {
+function listIds(hosts: readonly Voter[]): readonly string[] {
   return hosts.map(({ id }) => id);
 }

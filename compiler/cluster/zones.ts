@@ -1,9 +1,9 @@
-// Decides what the loss of a zone does to quorum, and how to place the servers so that it does no harm.
+// Works out whether quorum survives the loss of a zone, and proposes how to place the servers so that it does.
 
 import { compareIds, type Host } from './hosts.ts';
 import { assessQuorum, type Quorum, quorumSize } from './quorum.ts';
 
-/** A host with its zone. For a host without one, the inventory has null, and plan.json leaves the key out. */
+/** A host with its zone. If the host has no zone, `zone` is null in an inventory, and missing in plan.json. */
 export type PlacedHost = Pick<Host, 'id' | 'mode' | 'state'> & {
   readonly zone?: string | null | undefined;
 };
@@ -14,9 +14,7 @@ export interface ZoneLoss {
   readonly hosts: readonly string[];
   /** The servers that are still up afterwards, including those without a zone. */
   readonly alive: readonly string[];
-  /**
-   * Whether quorum survives. `unknown` if that depends on whether the servers without a declared zone are in this one.
-   */
+  /** Whether quorum survives. `unknown` if the answer depends on servers that have no declared zone. */
   readonly verdict: Quorum['verdict'];
 }
 
@@ -24,7 +22,7 @@ export function listZones(hosts: readonly Pick<PlacedHost, 'zone'>[]): readonly 
   return [...new Set(hosts.flatMap(({ zone }) => zone ?? []))].sort(compareIds);
 }
 
-/** Returns nothing if no host has a zone, because such an inventory does not use zones. */
+/** Lists the hosts that lack a zone. The list is empty if the inventory does not use zones at all. */
 export function listHostsWithoutZone(hosts: readonly PlacedHost[]): readonly string[] {
   const missing = hosts.filter(({ zone }) => !zone);
   return missing.length === hosts.length ? [] : sortIds(missing);
@@ -49,12 +47,12 @@ export function assessZones(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
   });
 }
 
-/** Like {@link assessZones}, for a cluster whose hosts are all up. */
+/** Assesses the loss of each zone as if all hosts were up. */
 export function assessPlacement(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
   return assessZones(hosts.map((host) => ({ ...host, state: null })));
 }
 
-/** How many servers a cluster of this size can lose, which is also the most that one zone may have. */
+/** How many servers a cluster of this size can lose and keep quorum. No zone should have more servers than that. */
 export function countTolerated(servers: number): number {
   return servers - quorumSize(servers);
 }
@@ -63,7 +61,7 @@ export function countTolerated(servers: number): number {
 export interface Placement {
   /** The zones to take servers from, with one entry for each server. */
   readonly from: readonly string[];
-  /** The zones to put servers in, with one entry for each server. Null is a zone that the cluster does not use yet. */
+  /** The zones to put servers in, with one entry for each server. Null stands for a new zone. */
   readonly to: readonly (string | null)[];
   /** How many zones the cluster has to add. */
   readonly newZones: number;
@@ -72,8 +70,8 @@ export interface Placement {
 }
 
 /**
- * Returns the smallest changes after which the number of servers is odd, and quorum survives the loss of any one zone.
- * Every server must have a zone.
+ * Proposes the fewest server moves, additions or removals that let quorum survive the loss of any one zone. Each
+ * proposal ends with an odd number of servers. Every server in `hosts` must have a zone.
  */
 export function proposePlacements(hosts: readonly PlacedHost[]): readonly Placement[] {
   const servers = hosts.filter(({ mode }) => mode === 'server').length;
@@ -84,6 +82,7 @@ export function proposePlacements(hosts: readonly PlacedHost[]): readonly Placem
   return placements.filter((placement) => countSteps(placement) === fewest);
 }
 
+/** Works out how to spread `size` servers over the zones, so that quorum survives the loss of any one zone. */
 function placeServers(hosts: readonly PlacedHost[], size: number): Placement {
   const limit = countTolerated(size);
   const zones: { readonly name: string | null; count: number }[] = listZones(hosts).map((name) => ({

@@ -2,12 +2,12 @@
 
 import measureEdits from 'damerau-levenshtein';
 
-/** Errors fail the command, and so do warnings under --strict. Notes never do. */
+/** An error fails the command. A warning fails it only with --strict, and a note never does. */
 export type Severity = 'error' | 'warning' | 'note';
 
 interface CodeEntry {
   readonly severity: Severity;
-  /** What is wrong, without details of the case. */
+  /** A general description of the problem, without any file name or value. */
   readonly title: string;
   /** One paragraph per string: why it matters and what to do, for `plan explain CODE`. */
   readonly explain: readonly [string, ...string[]];
@@ -19,9 +19,19 @@ const entry =
 const [error, warning, note] = [entry('error'), entry('warning'), entry('note')];
 
 /**
- * Prefixes: INV inventory, PLAN plan file, INIT plan init, CHK lint, BUN bundles and archives, TOOL
- * bundled tools, REV review, EVD triage reports, RCD logs, RUN process errors. Never reuse a
- * retired code: INV002, PLAN004, CHK003 to CHK008, BUN003, BUN004, BUN014, BUN015, REV004.
+ * Every diagnostic code. The prefix says what the code is about:
+ * - INV: the inventory
+ * - PLAN: plan.json
+ * - INIT: `plan init`
+ * - CHK: linting
+ * - BUN: bundles and archives
+ * - TOOL: bundled tools
+ * - REV: `plan review`
+ * - EVD: triage reports
+ * - DRL: drills
+ * - RCD: logs
+ * - RUN: errors of the process
+ * Never reuse a removed code: INV002, PLAN004, CHK003 to CHK008, BUN003, BUN004, BUN014, BUN015, REV004.
  */
 export const codes = {
   INV001: error(
@@ -149,7 +159,7 @@ export const codes = {
   INV032: error(
     'recovery host is declared lost',
     'Phases 1 to 4 run on the recovery host, with its own disk and certificates. It must be alive. If no server host is alive, it can be "replaced": a new machine with the same address, id and data directory, on which a snapshot is restored.',
-    'A lost host that is back with its disk is alive: declare it "alive". While it is only expected back, choose another recovery host.',
+    'A lost host that is back with its disk is alive: declare it "alive". If it is not back yet, choose another recovery host.',
   ),
   INV033: error(
     'no server host',
@@ -176,7 +186,7 @@ export const codes = {
   ),
   INV038: error(
     'snapshot setting would have no effect',
-    'Source "salvage" reads no file. A SHA-256 pins the file at "path", so without a path it has no effect. A value without effect is an error, because it was written for a reason.',
+    'Source "salvage" reads no file. A SHA-256 pins the file at "path", so without a path it has no effect. Such a value is an error, because whoever wrote it expects an effect.',
     'With source "freshest" and a path, the scripts compare the data of the host and the file, and use the one with the larger revision.',
   ),
   INV039: error(
@@ -284,7 +294,7 @@ export const codes = {
   ),
   INV070: note(
     'every backup stays in one zone',
-    'Every server keeps its own backups, so servers in several zones protect each other. Here all servers are in one zone, and neither before.rsync nor before.rclone leads out of it. plan cannot tell where a target outside the cluster is, so check that yourself.',
+    'Every server keeps its own backups, so servers in several zones protect each other. Here all servers are in one zone, and neither before.rsync nor before.rclone copies backups out of that zone. plan cannot tell where a target outside the cluster is, so check that yourself.',
   ),
   INV071: error(
     'the off-host target contains a password',
@@ -350,7 +360,7 @@ export const codes = {
   ),
   CHK013: error(
     'the check script may change its host',
-    'The compiler follows every call of check.sh, and compares each command with a list of those that only read, or that write only to the scratch directory. It has found another. This is a bug in plan, not in the inventory. Nothing was written. Please report it.',
+    'The commands in check.sh may only read, or write to its scratch directory. The compiler has found a command that is not on the list of such commands. This is a bug in plan, not in the inventory. Nothing was written. Please report it.',
   ),
   BUN001: error(
     'file cannot be read',
@@ -433,7 +443,7 @@ export const codes = {
   ),
   INIT007: error(
     'the sources describe different clusters',
-    '"plan init" combines the API, a saved list of hosts and a stack file only if they have a host in common: one with the same ID and, where both state them, a shared address.',
+    '"plan init" combines the API, a saved list of hosts and a stack file only if they have a host in common. That host must have the same ID in both. If both give its addresses, one address must match too.',
   ),
   BUN030: error(
     'directory or archive is not a bundle',
@@ -588,7 +598,7 @@ export const codes = {
   ),
   RUN003: error(
     'standard output cannot be written',
-    'The result was computed, and writing it failed: the disk is full, or the other end is gone. A bundle that was reported as written is complete.',
+    'The command finished its work, but could not print the result, for example because the disk is full. A bundle that was reported as written is complete.',
   ),
   DRL001: error(
     'a drill cannot run on this computer',
@@ -627,10 +637,12 @@ export function explainCode(text: string): string | null {
   const code = text.toUpperCase();
   if (!isCode(code)) return null;
   const { severity, title, explain } = codes[code];
-  return [`${code} (${severity}): ${title}`, ...explain.map(wrap)].join('\n\n').concat('\n');
+  return [`${code} (${severity}): ${title}`, ...explain.map(wrapParagraph)]
+    .join('\n\n')
+    .concat('\n');
 }
 
-/** The codes whose title contains a text of at least three characters. */
+/** Returns the codes whose titles contain the search text. A text of fewer than three characters matches nothing. */
 export function findCodesByTitle(text: string): readonly Code[] {
   const words = text.trim().toUpperCase();
   const all = Object.keys(codes).filter(isCode);
@@ -656,7 +668,7 @@ export function findSimilarCodes(text: string): readonly Code[] {
   return [...new Set([...byNumber, ...byLetters])].slice(0, 5);
 }
 
-function wrap(paragraph: string): string {
+function wrapParagraph(paragraph: string): string {
   const lines: string[] = [];
   let line = '';
   for (const word of paragraph.split(' ')) {

@@ -4,7 +4,7 @@ import measureEdits from 'damerau-levenshtein';
 import { compareText } from '../text/characters.ts';
 import { type Code, codes, type Severity } from './codes.ts';
 
-/** A position in a text. Both count from 1; columns are UTF-16 units, as in editors. */
+/** A position in a text. Lines and columns count from 1. Columns are UTF-16 units, as in editors. */
 export interface Position {
   readonly line: number;
   readonly column: number;
@@ -33,7 +33,7 @@ export interface Diagnostic {
   readonly remedy: string;
 }
 
-/** Where a finding is: a file as a whole, or a position in it. */
+/** What a diagnostic points at: a whole file, or a position in a file. */
 type At = string | readonly [file: string, position: Position | Span | null];
 
 export function createDiagnostic(
@@ -71,7 +71,7 @@ export function hasErrors(diagnostics: readonly Diagnostic[]): boolean {
   return diagnostics.some(({ severity }) => severity === 'error');
 }
 
-/** The findings, with warnings counted as errors. Notes stay notes. */
+/** Turns every warning into an error. Notes stay notes. */
 export function promoteWarnings(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   return diagnostics.map((each) =>
     each.severity === 'warning' ? { ...each, severity: 'error' } : each,
@@ -92,7 +92,7 @@ export function limitDiagnostics(
   return diagnostics.filter((each) => kept.has(each));
 }
 
-/** The findings ordered by position, without duplicates. */
+/** Sorts diagnostics by position, and removes duplicates. */
 export function sortDiagnostics(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   const said = new Map(diagnostics.map((each) => [JSON.stringify(each), each]));
   return [...said.values()].sort(
@@ -106,8 +106,8 @@ export function sortDiagnostics(diagnostics: readonly Diagnostic[]): readonly Di
 }
 
 /**
- * The candidate closest to a misspelled word, by edit distance (swapped neighbours count as one, case
- * is ignored); null if none is close. Of several equally close ones, the first.
+ * Returns the candidate that is closest to a misspelled word, or null if none is close. Case is ignored, and two
+ * swapped letters count as one edit. In a tie, the first candidate wins.
  */
 export function findClosestMatch(word: string, candidates: readonly string[]): string | null {
   if (word.length > 64) return null;

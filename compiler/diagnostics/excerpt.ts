@@ -3,11 +3,11 @@
 import stringWidth from 'string-width';
 import { escapeInvisible } from '../text/characters.ts';
 
-/** How much of a line is shown, in UTF-16 units. A longer line is cut around the marked part. */
+/** How much of a source line is shown, in UTF-16 units. A longer line is cropped around the error. */
 const maxWidth = 96;
 const before = 36;
 
-/** The marked part: columns count from 1 in UTF-16 units; `end` is the column after it. */
+/** The part of a line to underline. Columns count from 1, in UTF-16 units, and `end` is exclusive. */
 interface Marked {
   readonly line: number;
   readonly column: number;
@@ -21,8 +21,8 @@ export function formatExcerpt(
 ): readonly [string, string] | null {
   const content = getLine(text, line);
   if (content === null || column > content.length + 1) return null;
-  const from = findWindowStart(content, column - 1);
-  const to = align(content, Math.min(content.length, from + maxWidth));
+  const from = findExcerptStart(content, column - 1);
+  const to = alignToCharacter(content, Math.min(content.length, from + maxWidth));
   const [start, stop] = [column - 1, Math.min(to, Math.max(end - 1, column))];
   const shown = content.slice(from, to).trimEnd();
   const lead = from > 0 ? '…' : '';
@@ -34,18 +34,21 @@ export function formatExcerpt(
   ];
 }
 
-function findWindowStart(content: string, start: number): number {
+function findExcerptStart(content: string, start: number): number {
   if (content.length <= maxWidth) return 0;
-  return align(content, Math.max(0, Math.min(start - before, content.length - maxWidth)));
+  return alignToCharacter(
+    content,
+    Math.max(0, Math.min(start - before, content.length - maxWidth)),
+  );
 }
 
-/** Avoids splitting a surrogate pair. */
-function align(content: string, offset: number): number {
+/** Moves an offset back by one if it would split a surrogate pair. */
+function alignToCharacter(content: string, offset: number): number {
   const unit = content.charCodeAt(offset);
   return offset > 0 && unit >= 0xdc00 && unit < 0xe000 ? offset - 1 : offset;
 }
 
-/** A tab has the width of two spaces; characters without a glyph are written as escapes. */
+/** Replaces each tab with two spaces, and each invisible character with an escape. */
 function toPrintable(text: string): string {
   return escapeInvisible(text.replaceAll('\t', '  '));
 }

@@ -11,20 +11,21 @@ export interface FormatOptions {
 }
 
 /**
- * The text form: `file:line:column: error[CODE]: what`, the line of the file with a caret under the
- * value, then why and what to do, indented, and an empty line. Every line ends in a line feed.
- * Characters without a glyph are shown as escapes.
+ * Formats diagnostics as text, with invisible characters escaped. Each diagnostic consists of:
+ * - the line `file:line:column: error[CODE]: what`
+ * - the source line, with carets under the wrong value
+ * - a `why:` line, a `fix:` line and an empty line
  */
 export function formatDiagnostics(diagnostics: readonly Diagnostic[], form: FormatOptions): string {
-  return diagnostics.map((each) => format(each, form)).join('');
+  return diagnostics.map((each) => formatDiagnostic(each, form)).join('');
 }
 
-function format(given: Diagnostic, form: FormatOptions): string {
+function formatDiagnostic(given: Diagnostic, form: FormatOptions): string {
   const { file, line, column, severity, code } = given;
   const place = line === null ? file : `${file}:${line}:${column}`;
   const paint = (style: keyof typeof styles, text: string) =>
     form.colour ? `${styles[style]}${text}${styles.plain}` : text;
-  const shown = sourceOf(given, form.sources);
+  const shown = formatSourceExcerpt(given, form.sources);
   const number = String(line ?? '');
   const gutter = (text: string) => paint('faint', `${text.padStart(number.length + 2)} |`);
   return [
@@ -43,7 +44,7 @@ function format(given: Diagnostic, form: FormatOptions): string {
   ].join('\n');
 }
 
-function sourceOf(
+function formatSourceExcerpt(
   given: Diagnostic,
   sources: FormatOptions['sources'],
 ): ReturnType<typeof formatExcerpt> {

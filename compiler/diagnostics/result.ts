@@ -45,7 +45,7 @@ export interface Report<Value> extends Diagnosed {
   readonly result: Value | null;
   /** Source text by file name, for excerpts. */
   readonly sources?: ReadonlyMap<string, string>;
-  /** The differences as a unified diff, if they were asked for. */
+  /** The differences between two bundles as a unified diff, if the user has passed --diff. */
   readonly diff?: string;
 }
 

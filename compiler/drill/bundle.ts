@@ -28,8 +28,8 @@ export interface DrillBundle {
   /** The ids of the hosts that `--lost` stands for. */
   readonly lost: readonly string[];
   /**
-   * Whether this release has compiled the bundle. The simulation implements only the commands that this release's
-   * scripts use.
+   * Whether this release of plan compiled the bundle. Scripts of another release may use commands that the simulation
+   * does not implement.
    */
   readonly isCurrent: boolean;
 }
@@ -76,7 +76,7 @@ async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'fi
   };
 }
 
-/** Reads a bundle's files, except for bundled tools, because a real etcd cannot read the simulated data. */
+/** Reads a bundle's files. Bundled tools are left out, because a real etcd cannot read the simulated data. */
 function readBundle(directory: string): Result<Pick<DrillBundle, 'files'>> {
   const opened = openBundle(directory);
   if (!opened.ok) return opened;

@@ -1,4 +1,4 @@
-// One drill, from the inventory or bundle to the verdict.
+// Runs a drill: loads the bundle, simulates the incident, and judges the recovery.
 
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun } from '../diagnostics/result.ts';
@@ -77,6 +77,7 @@ export async function runDrill(
   }
 }
 
+/** Sets up the incident, lets the user or the scripted operator recover the cluster, and returns the verdict. */
 async function conductDrill(
   bundle: DrillBundle,
   incident: Incident,

@@ -9,18 +9,19 @@ export interface Host {
   readonly id: string;
   readonly mode: 'server' | 'client';
   readonly outcome: HostOutcome;
-  /** Its address after the incident, if that is not the inventory's. */
+  /** The host's new address, if the incident has changed it. */
   readonly newAddress?: string;
 }
 
 /** A database node that has a replica, and what happened to that node before the incident. */
 export interface Replica {
-  /** The hosts of its first primary and of its replica. */
+  /** The host of the node's original primary, followed by the host of its replica. */
   readonly hosts: readonly string[];
   /**
-   * What has happened to the node. With `unsent`, the primary commits a row just as it fails, and never sends it. With
-   * `diverged`, the replica then takes over without that row. With `partition`, the same happens because the primary is
-   * cut off, and the surviving servers do not learn of it.
+   * What has happened to the node. The values that need explaining are:
+   * - `unsent`: the primary commits a row just as it fails, and never sends that row.
+   * - `diverged`: as `unsent`, and the replica then takes over without the row.
+   * - `partition`: as `diverged`, but the primary was only cut off. The surviving servers do not know of the failover.
    */
   readonly history:
     | 'none'
@@ -53,7 +54,8 @@ export const wasPartitioned = ({ replica }: Pick<Incident, 'replica'>): boolean 
   replica?.history === 'partition';
 
 /**
- * Before the incident, adds a pgBackRest repository and a replica to the simulated database, if the incident has them.
+ * Prepares the simulated cluster before the incident. Adds a pgBackRest repository and a replica, if the incident calls
+ * for them.
  */
 export function prepareCluster({ hosts, hasRepository, replica }: Incident): void {
   const outcomes = hosts.map(({ id, outcome }) => `${id} ${outcome}\n`).join('');

@@ -8,9 +8,12 @@ import { drainLines, listWorld, type Result, readHost, readLines, readWorld } fr
 export class Finding extends Error {}
 
 /**
- * Throws if the simulation has recorded a safety violation: split brain, moving data that is in use, or stopping a
- * voting member that quorum needs. The last one is excused if faults were injected, because another member can fail
- * between a script's check and its stop.
+ * Throws if the simulation has recorded a safety violation:
+ * - split brain
+ * - moving data that is in use
+ * - stopping a voting member that quorum needs
+ * With injected faults (`wasDisturbed`), stopping a needed member is excused. Another member can then fail just after
+ * the script has checked quorum.
  */
 export function checkViolations(wasDisturbed: boolean): void {
   const [violation] = ['unsupported', 'violations']
@@ -19,6 +22,7 @@ export function checkViolations(wasDisturbed: boolean): void {
   if (violation !== undefined) throw new Finding(violation);
 }
 
+/** Throws if a secret appears in a script's output or on a command line. */
 export function checkSecrets({ output, calls }: Result): void {
   const leak = [...output.split('\n'), ...calls.map(({ command }) => command)].find((text) =>
     /secret-of-|PRIVATE KEY|database-secret|0s3cr3t|43fd95d275b5d48a/u.test(text),
@@ -32,21 +36,21 @@ export function checkShellErrors(output: string): void {
 }
 
 /**
- * Checks that a script which has refused to run has changed nothing, except for its working copies in plan-recovery/.
+ * Throws if a script refused to run, but had already changed something. Working copies in plan-recovery/ do not count.
  */
 export function checkRefusal({ status, calls }: Result): void {
   if (![64, 69, 77, 78].includes(status)) return;
-  // recover.sh runs several scripts, and only the last one has refused. Each script begins by taking the lock, so look
-  // at the calls from there on.
+  // recover.sh runs several scripts, and only the last script has refused. Each script begins by taking the lock, so
+  // check only the calls after the last `flock`.
   const start = calls.findLastIndex(({ command }) => command.startsWith('flock --timeout 10 '));
   const change = calls
     .slice(Math.max(start, 0))
-    .find(({ isChange, command }) => isChange && !isOnCopy(command));
+    .find(({ isChange, command }) => isChange && !changesOnlyWorkingCopies(command));
   if (change !== undefined)
     throw new Finding(`refused with status ${status} after a change: ${change.command}`);
 }
 
-function isOnCopy(command: string): boolean {
+function changesOnlyWorkingCopies(command: string): boolean {
   if (command.startsWith('mv ')) return /-- plan-recovery\/\S+ plan-recovery\//u.test(command);
   return /^(?:mkdir |(?:rm|cp|chown|chmod|etcd|etcdutl) .*plan-recovery\/)/u.test(command);
 }
@@ -63,12 +67,16 @@ export function checkQuorumReturned({ hosts }: Incident): void {
   }
 }
 
+/** Throws if work remains, although the scripts have reported the recovery as finished. */
 export function checkFinished(incident: Incident, recoveryHost: string): void {
   const problems = listUnfinishedWork(incident, recoveryHost);
   if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
 }
 
-/** Updates the incident for hosts that the operator has retired, even though a replacement machine was available. */
+/**
+ * Returns the incident with every retired host marked as `gone`. The operator may retire a host even if a replacement
+ * machine is available, and that must not count as unfinished work.
+ */
 export function excuseRetiredHosts(incident: Incident): Incident {
   const isRetired = (id: string) =>
     readWorld(`state/keys/${getCurrentCluster()}/plan-recovery%retired%${id}`) !== '';
@@ -104,10 +112,11 @@ export function listUnfinishedWork(
       problems.push(`the corrected inventory lacks the address of ${id}`);
     }
     if (mode === 'server' && !members.includes(id)) problems.push(`${id} does not vote`);
-    // On Swarm, removing a server's temporary settings restarts it. With two voting members that would lose quorum, so
-    // the settings may stay.
+    // On Swarm, a server may keep the recovery's temporary settings if there are just two voting members. Removing the
+    // settings restarts the server, which would lose quorum.
     if (orchestrator === 'systemd' || members.length !== 2) {
-      if (hasLeftovers(id)) problems.push(`${id} still has temporary settings of the recovery`);
+      if (hasLeftoverRecoverySettings(id))
+        problems.push(`${id} still has temporary settings of the recovery`);
     }
   }
   if (hasRepository && readWorld('state/database/app.json') === '')
@@ -118,7 +127,7 @@ export function listUnfinishedWork(
   return problems;
 }
 
-function hasLeftovers(host: string): boolean {
+function hasLeftoverRecoverySettings(host: string): boolean {
   const service = readHost(host, 'service');
   return [
     ...['env', 'labels', 'mounts', 'delay'].flatMap((name) =>
@@ -144,8 +153,8 @@ function readWrites(): readonly Write[] {
 }
 
 /**
- * Lists the acknowledged etcd writes that are allowed to be lost, because the script's output has announced their loss
- * or the operator has accepted it with an option.
+ * Lists the acknowledged etcd writes that the recovery may lose. A loss is allowed if the script has announced it, or
+ * if the operator has accepted it with an option.
  */
 export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
@@ -164,7 +173,7 @@ export function findReportedLosses(commandLine: string, { output }: Result): rea
     .map(({ id }) => id);
 }
 
-/** Lists the acknowledged etcd writes that are missing on a server that is serving. */
+/** Lists the acknowledged etcd writes that are missing from any running server. */
 export function listLostWrites({ hosts }: Incident): readonly Write[] {
   const copies = hosts
     .filter(({ id, mode }) => mode === 'server' && isServing(id))
@@ -173,6 +182,7 @@ export function listLostWrites({ hosts }: Incident): readonly Write[] {
   return readWrites().filter(({ id }) => copies.some((kept) => !kept.includes(id)));
 }
 
+/** Throws if an acknowledged etcd write was lost without the operator being told. */
 export function checkWrites(incident: Incident, reportedLosses: ReadonlySet<string>): void {
   const lost = listLostWrites(incident).find(({ id }) => !reportedLosses.has(id));
   if (lost !== undefined) {

@@ -11,8 +11,8 @@ import { quoteShellWord } from '../text/shell-quote.ts';
 import { buildCommand } from './world.ts';
 
 /**
- * Creates the directory before the drill starts, so that a bad path is not discovered only afterwards. Returns a
- * diagnostic if that fails.
+ * Creates the directory for --logs, or returns a diagnostic. This runs before the drill, so that a bad path is reported
+ * early.
  */
 export function createLogDirectory(directory: string): Diagnostic | null {
   try {
@@ -20,9 +20,9 @@ export function createLogDirectory(directory: string): Diagnostic | null {
     accessSync(directory, constants.W_OK);
     return readdirSync(directory).length === 0
       ? null
-      : describeProblem(directory, 'it is not empty');
+      : describeLogDirectoryProblem(directory, 'it is not empty');
   } catch (error) {
-    return describeProblem(directory, getErrorMessage(error));
+    return describeLogDirectoryProblem(directory, getErrorMessage(error));
   }
 }
 
@@ -41,11 +41,13 @@ export async function saveLogs(
         : `The logs are saved. For the post-mortem, run: plan record ${join(quoteShellWord(directory), '*.log')}`;
     return { ok: true, message };
   } catch (error) {
-    return fail(describeProblem(directory, getErrorMessage(error)));
+    return fail(describeLogDirectoryProblem(directory, getErrorMessage(error)));
   }
 }
 
-/** Reads a host's log from inside the sandbox, where a symbolic link cannot lead to a file of the real computer. */
+/**
+ * Reads a simulated host's log. The read runs inside the sandbox, so that a symbolic link cannot expose a real file.
+ */
 async function readLog({ id, dataDirectory }: Host): Promise<string> {
   const code = 'if [[ -f "$WORLD/$1" ]]; then cat -- "$WORLD/$1"; fi';
   const path = `disk/${id}${dataDirectory}/plan-recovery/log`;
@@ -54,7 +56,7 @@ async function readLog({ id, dataDirectory }: Host): Promise<string> {
   return stdout;
 }
 
-function describeProblem(directory: string, reason: string): Diagnostic {
+function describeLogDirectoryProblem(directory: string, reason: string): Diagnostic {
   return createDiagnostic('DRL004', directory, {
     what: `the logs cannot be saved here: ${reason}`,
     why: 'Each drill needs a directory of its own.',

@@ -1,4 +1,4 @@
-// Turns the names of `plan drill --lost` into hosts, and refuses a loss that leaves nothing to practise.
+// Resolves the hosts and zones in `plan drill --lost`. Refuses a loss if there would be no recovery to practise.
 
 import { assessQuorum } from '../cluster/quorum.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
@@ -21,8 +21,8 @@ export function resolveLoss(
     fail(createDiagnostic('DRL003', path, { what, why, remedy }));
   if (plan.quorum.verdict === 'lost') {
     return refuse(
-      `it already says which servers are lost: ${plan.quorum.lost.join(', ')}`,
-      'Its scripts are for that one incident.',
+      `this inventory or bundle already says which servers are lost: ${plan.quorum.lost.join(', ')}`,
+      'The scripts are compiled for the loss of exactly those servers.',
       'Leave --lost out, or use an inventory whose hosts have no "state".',
     );
   }
@@ -53,7 +53,7 @@ export function resolveLoss(
   if (plan.recovery.host !== null && lost.includes(plan.recovery.host)) {
     return refuse(
       `this loss includes ${plan.recovery.host}, the only host on which this bundle can recover`,
-      'The inventory names it as recovery.host.',
+      'The inventory names that host as recovery.host.',
       'Remove recovery.host, so that the bundle works on any server that survives.',
     );
   }
@@ -79,7 +79,7 @@ export function findPartitionBlocker(incident: Incident, path: string): Diagnost
   if (wasPartitioned(incident) && incident.rejoin !== 'guide') return null;
   return createDiagnostic('DRL003', path, {
     what: 'this inventory leaves no two instances to compare after a partition',
-    why: 'The recovery host and one lost server must keep their disks, which "rejoin": "guide" or a host\'s "state" rules out.',
+    why: 'The recovery host and one lost server must keep their disks, but "rejoin": "guide" or a host\'s "state" discards one of those disks.',
     remedy: 'Use an inventory without those settings, or --situation return.',
   });
 }

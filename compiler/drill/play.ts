@@ -17,7 +17,7 @@ import { followPromotionAdvice } from './operator/promotion-advice.ts';
 import { backupFile, getBundleDirectory } from './stage.ts';
 import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 
-/** Follows the scripts' advice until the recovery ends. Throws if that advice does not lead to an end. */
+/** Lets the scripted operator follow the scripts' advice until the recovery ends. Throws if the operator gets stuck. */
 export async function playDrill(
   { plan, isCurrent }: DrillBundle,
   incident: Incident,
@@ -25,7 +25,7 @@ export async function playDrill(
 ): Promise<void> {
   const notes: Notes = { incident, backup: backupFile, recoveryHost: incident.firstHost };
 
-  async function type(host: string, command: string): Promise<Result> {
+  async function typeOnHost(host: string, command: string): Promise<Result> {
     if (readHost(host, 'power') !== 'on') print(`\n(The operator powers ${host} on.)\n`);
     changeWorld(`visit ${host}; tick 15; write_to_clusters`);
     print(`\n${host}# ${command}\n`);
@@ -37,9 +37,9 @@ export async function playDrill(
     return result;
   }
 
-  function run(step: Step): Promise<Result> {
+  function runStep(step: Step): Promise<Result> {
     notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
-    return type(
+    return typeOnHost(
       step.host,
       `bash ${formatStep(step)}${step.script === 'recover.sh' ? '' : ' --apply'}`,
     );
@@ -50,12 +50,12 @@ export async function playDrill(
     return detour.length > 0 ? detour : undefined;
   };
 
-  const { output } = await type(incident.firstHost, 'bash triage.sh');
+  const { output } = await typeOnHost(incident.firstHost, 'bash triage.sh');
   const [unknown] = /^UNKNOWN .*/mu.exec(output) ?? [];
   if (unknown !== undefined && isCurrent) throw new Error(`triage.sh is inconclusive: ${unknown}`);
   const rules = [settleHolds, ...listRules(notes)];
   await operate(
-    { run, rules, maxCommands: 5 + 4 * incident.hosts.length },
+    { run: runStep, rules, maxCommands: 5 + 4 * incident.hosts.length },
     recoverOn(incident.firstHost),
   );
 }

@@ -1,11 +1,11 @@
-// Checks that the simulated database node that has a replica loses no row without the operator being told.
+// Checks that a simulated recovery loses no row without telling the operator. Only the node with a replica is checked.
 
 import { pluralize } from '../text/pluralize.ts';
 import type { Incident } from './incident.ts';
 import { Finding } from './invariants.ts';
 import { listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
 
-/** What the operator has been told, and has decided. */
+/** The facts that decide whether a lost row is acceptable, such as the warnings that the operator has seen. */
 export interface Ledger {
   /** Rows that no surviving disk had after the incident. */
   readonly destroyed: ReadonlySet<string>;
@@ -13,7 +13,7 @@ export interface Ledger {
   readonly unsent: string;
   wasHeld: boolean;
   hasForcedPromotion: boolean;
-  /** The hosts whose instances a "Data loss:" or "At risk:" line has named. */
+  /** The hosts that the scripts have named in a "Data loss:" or "At risk:" warning. */
   readonly namedHosts: Set<string>;
 }
 
@@ -31,7 +31,7 @@ export function readSetAsideRows(host: string): readonly string[] {
     .flatMap((name) => readRows(host, name));
 }
 
-/** The hosts that have an instance of the node now, by instance. */
+/** Maps each instance of the node with a replica to that instance's host. */
 function readInstances(): ReadonlyMap<string, string> {
   const entries = listWorld('state/instance').map((id) => [
     id,
@@ -45,8 +45,8 @@ function readInstances(): ReadonlyMap<string, string> {
 }
 
 /**
- * Records the state of the rows, and must be called right after the incident. With `rejoin: guide`, the other servers'
- * disks count as destroyed, because that procedure discards them.
+ * Records which rows the incident itself has destroyed. Call this right after the incident. With `rejoin: guide`, the
+ * recovery discards the other servers' disks, so their rows count as destroyed too.
  */
 export function openLedger({ hosts, firstHost, rejoin }: Incident): Ledger {
   const kept = hosts
@@ -70,10 +70,7 @@ export function updateLedger(ledger: Ledger, commandLine: string, { output }: Re
   }
 }
 
-/**
- * Checks that, if the scripts report the database as `ok`, the node has a primary and all its instances have the same
- * rows.
- */
+/** Throws if the scripts report the database as `ok`, although the node's instances have different rows. */
 export function checkVerdict({ output }: Result): void {
   const instances = readInstances();
   if (!/^app +ok /mu.test(output) || instances.size === 0) return;
@@ -83,8 +80,9 @@ export function checkVerdict({ output }: Result): void {
 }
 
 /**
- * Checks that every acknowledged row on a surviving disk is on the primary. A row may be missing only after an ordinary
- * failover, or if a warning has named its host and that host's data has been set aside.
+ * Throws if the primary lacks an acknowledged row that survived the incident on some disk. There are two exceptions:
+ * - An ordinary failover has lost the row.
+ * - A warning has named the row's host, and that host's data has been set aside.
  */
 export function checkRows(ledger: Ledger): void {
   if (readInstances().size === 0) return;
@@ -108,9 +106,10 @@ export function listMissingRows(): readonly string[] | null {
 }
 
 /**
- * Lists what is unsafe about the outcome of a network partition, given the rows that the primary lacks. The instance
- * that took over during the partition must be the primary. It cannot have the row that only the former primary had, so
- * that row must have been set aside.
+ * Lists the safety violations after a network partition. The argument `missing` has the rows that the primary lacks.
+ * There are two rules:
+ * - The instance that took over during the partition must be the primary.
+ * - The former primary's last row, which it never sent, must have been set aside.
  */
 export function listPartitionViolations(
   missing: readonly string[],

@@ -33,8 +33,8 @@ const variables = [
 const namespaces = ['--user', '--mount', '--net', '--pid', '--ipc', '--uts'];
 
 /**
- * Drops root before entering the namespaces, because root would still own the computer's files inside them.
- * CAP_SYS_ADMIN is kept only to create the user namespace, and no longer applies to the computer after that.
+ * A command prefix that switches to the user nobody. Root would still own the computer's files inside the namespaces.
+ * CAP_SYS_ADMIN is kept only to create the user namespace, and gives no power over the computer afterwards.
  */
 const becomeNobody = [
   'setpriv',
@@ -89,6 +89,7 @@ export async function openSandbox(): Promise<Result<{ close: () => void }, Reaso
   return { ok: true, close: () => holder.stdin.end() };
 }
 
+/** Copies the simulation's code into the sandbox, and sets it up there. */
 export function installWorld(): void {
   copyIn(
     '/drill/suite/world',
@@ -101,6 +102,7 @@ export function installWorld(): void {
   runBesideWorld('source "$WORLD_HOME/suite.bash"; create_suite');
 }
 
+/** Copies files into a directory of the sandbox. */
 export function copyIn(directory: string, files: readonly Entry[]): void {
   const archive = Buffer.concat([...files.map(entryBlocks), endOfArchive]);
   runBesideWorld('mkdir -p "$1"; tar -x -C "$1"', [directory], archive);

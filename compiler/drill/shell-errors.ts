@@ -5,7 +5,8 @@ import { readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 
 /**
- * The pattern is in a file because the bash tests use it too. It does not match errors that a faulty machine can cause.
+ * The regular expression for bash errors is in a file, because the bash tests use it too. It matches only bugs in a
+ * script, not errors that a faulty machine can cause.
  */
 const file = new URL('compiler/drill/world/shell-error.regex', packageRoot);
 const pattern = new RegExp(readFileSync(file, 'utf8').trimEnd(), 'u');

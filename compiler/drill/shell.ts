@@ -1,4 +1,4 @@
-// Gives a person a shell on the simulated hosts, and the power switches.
+// Gives the user a shell on the simulated hosts, with commands to power those hosts on and off.
 
 import { shell as start } from '../io/process.ts';
 import type { Incident } from './incident.ts';
@@ -31,10 +31,10 @@ export function runShells(
   print: (text: string) => void,
 ): void {
   const hosts = incident.hosts.map(({ id }) => id);
-  /** As with nested ssh sessions, `exit` returns to the previous one. */
+  /** The stack of hosts that the user is logged in to. As with nested ssh, `exit` returns to the previous host. */
   let logins = [incident.firstHost];
 
-  function answer(verb: string, targets: readonly string[]): string {
+  function handleDrillCommand(verb: string, targets: readonly string[]): string {
     if (verb === 'status') return hosts.map(describeHost).join('');
     if (verb !== 'ssh' && !switches.has(verb))
       return `${describeIncident(incident).join('\n')}\n\n${help}`;
@@ -44,13 +44,13 @@ export function runShells(
     const [host] = named;
     if (host === undefined || named.length !== targets.length)
       return `${verb} takes only a host: ${hosts.join(', ')}\n`;
-    if (verb !== 'ssh') return operateSwitch(verb, named);
+    if (verb !== 'ssh') return runPowerCommand(verb, named);
     if (!isOn(host)) return `${host} is off. To start it: drill power-on ${host}\n`;
     logins.push(host);
     return '';
   }
 
-  function operateSwitch(verb: string, named: readonly string[]): string {
+  function runPowerCommand(verb: string, named: readonly string[]): string {
     if (verb !== 'power-on' && named.includes(logins.at(-1) ?? ''))
       return 'You are logged in there. Go to another host first.\n';
     changeWorld(`for host in ${named.join(' ')}; do ${switches.get(verb)} "$host"; done; tick 20`);
@@ -63,13 +63,13 @@ export function runShells(
     const [verb, ...targets] = runShell(host, directory);
     if (verb === 'finish') return;
     if (verb === undefined) logins.pop();
-    else print(answer(verb, targets));
+    else print(handleDrillCommand(verb, targets));
   }
 }
 
 /**
- * Runs an interactive shell on a simulated host, and returns the request that ended it, such as `ssh host-2`. The shell
- * gets a pseudo-terminal, so that it has no access to the user's own terminal.
+ * Runs an interactive shell on a simulated host. Returns the command that ended the shell, such as `ssh host-2`. The
+ * shell gets a pseudo-terminal, so that it cannot access the user's own terminal.
  */
 function runShell(host: string, directory: string): readonly string[] {
   const { TERM: terminal = 'dumb' } = process.env;

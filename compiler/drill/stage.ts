@@ -27,7 +27,7 @@ import {
 
 export type Situation = 'return' | 'destroyed' | 'backup' | 'partition';
 
-/** Every host has the bundle here, as after `plan pack`. */
+/** Returns the bundle's directory on the simulated hosts. As on real hosts, it is under /opt/plan. */
 export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}-drill`;
 
 export const backupFile = '/drill/files/backup.tar';
@@ -83,8 +83,8 @@ export function chooseIncident(
 }
 
 /**
- * Gives node n1 one instance on the recovery host, and one on a lost server. The recovery host has the instance that
- * may be behind: the replica or, after a partition, the former primary.
+ * Places the two instances of database node n1: one on the recovery host, and one on a lost server. The recovery host
+ * gets the instance that may be behind. That is the replica, or the former primary after a partition.
  */
 function placeReplica(
   hosts: Incident['hosts'],
@@ -104,12 +104,12 @@ function placeReplica(
     : { hosts: [lost.id, recoveryHost], history: 'none', isOperatorImpatient: false };
 }
 
+/** Builds the simulated cluster, installs the bundle on it, and causes the incident. */
 export function stageDrill({ files, plan }: DrillBundle, incident: Incident): void {
   const directory = getBundleDirectory(plan);
   installWorld();
   copyIn('/drill/bundle', files);
-  // The simulation puts database nodes only on client hosts whose state is `alive`, so a host without a state gets that
-  // one.
+  // Treat a host without a state as `alive`. Otherwise the simulation would put no database node on a client host.
   const hosts = plan.cluster.hosts.map((host) => ({
     ...host,
     state: host.state ?? ('alive' as const),
@@ -141,8 +141,8 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
 }
 
 /**
- * Installs the start guard on every server, as set-up.sh does. The bundle's own install-timer script is not used,
- * because it refuses to run unless it can encrypt backups and reach their off-host targets.
+ * Installs the start guard on every server, as set-up.sh does. The bundle's install-timer script cannot do that here,
+ * because it insists on encrypting backups and reaching their off-host targets.
  */
 function installStartGuards(): void {
   const source = new URL('templates/functions/04-service/systemd/start-guard.sh', packageRoot);
@@ -151,8 +151,8 @@ function installStartGuards(): void {
 }
 
 /**
- * Takes a backup on a simulated host. The script's exit status is ignored, because encrypting or copying the archive
- * may fail in the sandbox, after the archive is complete.
+ * Takes a backup on a simulated host. Only the archive matters, so the script's exit status is ignored. The later
+ * steps, encrypting and copying the archive, may fail in the sandbox.
  */
 function takeBackup(command: string, host: string): void {
   const { output } = runOnHost(host, `bash ${command} --apply`);

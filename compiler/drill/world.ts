@@ -1,16 +1,16 @@
-// Reads and controls the simulated cluster, which the code calls the world. Its implementation is in world/. It runs in
-// the drill's sandbox, or in the namespaces of the tests that inject faults.
+// Reads and controls the simulated cluster, which the code calls the world. The simulation itself is in world/. It runs
+// in the drill's sandbox, or in a test's own namespaces.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { shell } from '../io/process.ts';
 
 export interface Connection {
-  /** The directory with the simulation's state, as this process sees it. This process only reads it. */
+  /** The path at which this process can read the simulation's state. This process never writes there. */
   readonly root: string;
   /**
-   * A command prefix that runs a program in the simulation's namespaces, but outside any simulated host, with the
-   * variables that world/enter needs.
+   * A command prefix that runs a program in the simulation's namespaces, outside any simulated host. It also sets the
+   * variables that the script world/enter needs.
    */
   readonly command: readonly [string, ...string[]];
 }
@@ -33,8 +33,8 @@ export function buildCommand(code: string, ...parameters: readonly string[]): re
 }
 
 /**
- * Bash code that prepares the host in $1 for a command: it empties the journal of calls, and cleans up after any killed
- * script.
+ * Bash code to run before each command on the simulated host in $1. It empties the log of calls to simulated programs,
+ * and cleans up after any killed script.
  */
 export const beginCommand =
   'export WORLD_HOST="$1"; : >"$WORLD/journal"; rm -rf -- "$WORLD_MEMORY"/* "$WORLD"/processes/*';
@@ -72,10 +72,12 @@ export function writeWorld(path: string, text: string): void {
   runBesideWorld('echo "$2" >"$WORLD/$1"', [path, text]);
 }
 
+/** Reads one property of a simulated host, such as `power` or `addresses`. */
 export function readHost(host: string, name: string): string {
   return readWorld(`state/host/${host}/${name}`);
 }
 
+/** Runs bash code in the simulation's namespaces, outside any simulated host. Throws if the code fails. */
 export function runBesideWorld(
   code: string,
   parameters: readonly string[] = [],
@@ -91,7 +93,7 @@ export function changeWorld(code: string): void {
   runBesideWorld(`PATH="$WORLD_SUITE/tools:$PATH"; source "$WORLD_HOME/outside.bash"; ${code}`);
 }
 
-/** Runs a shell command as root on a machine. */
+/** Runs a shell command as root on a simulated host. */
 export function runOnHost(host: string, command: string): Result {
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" bash -c "exec 2>&1; $2"`;
   const run = shell({ sync: true, stdio: ['ignore', 'pipe', 'ignore'] });
@@ -101,10 +103,10 @@ export function runOnHost(host: string, command: string): Result {
   return collectResult(host, status, stdout);
 }
 
-/** Receives the output since the last answer. Returns the text to type if that output ends with a prompt. */
+/** Answers a script's prompts. It gets the output since the last answer, and returns what to type, if anything. */
 export type Reply = (screen: string) => string | undefined;
 
-/** Like {@link runOnHost}, on a terminal. The output includes the answers, except for tokens. */
+/** Runs a command on a terminal of a simulated host. The output includes the typed answers, except Swarm tokens. */
 export async function runOnTerminal(host: string, command: string, reply: Reply): Promise<Result> {
   const terminal =
     'script --quiet --return --echo=never --command "exec $WORLD_HOME/enter $2" /dev/null';
@@ -123,8 +125,8 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
       if (answer === undefined) continue;
       output += `${screen}${answer.replace(/SWMTKN.*/u, '').replace(controlC, '^C')}\n`;
       screen = '';
-      // Ctrl-C is followed by a newline too, because bash misses a signal that arrives between printing a prompt and
-      // reading the answer.
+      // Send a newline even after Ctrl-C. bash misses a signal that arrives just before it reads the answer, and would
+      // otherwise keep waiting.
       child.stdin.write(`${answer}\n`);
     }
   } catch (error) {
@@ -144,7 +146,7 @@ function collectResult(host: string, status: number, output: string): Result {
   return { status, output: omitTimes(output), calls: readCalls(host) };
 }
 
-/** Returns the calls that the latest command on a host has made so far to simulated programs, such as docker. */
+/** Lists the calls to simulated programs, such as docker, that a host's latest command has made so far. */
 export function readCalls(host: string): Result['calls'] {
   return readWorld('journal')
     .split('\0\x1e\0')

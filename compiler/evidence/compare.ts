@@ -14,9 +14,9 @@ export interface ComparisonRequest {
   readonly files: readonly EvidenceFile[];
   /** Hosts to exclude. */
   readonly without: readonly string[];
-  /** Epoch seconds. */
+  /** The current time, in seconds since the epoch. */
   readonly now: number;
-  /** The jq program. */
+  /** The text of compare.jq. */
   readonly program: string;
 }
 
@@ -24,7 +24,7 @@ const comparisonObject = z.object({
   /** The recommended recovery host, or null if there are problems. */
   host: z.string().nullable(),
   because: z.string().nullable(),
-  /** Set if a backup on that host has a higher revision than any member. */
+  /** The recommended host's backup, if it has a higher revision than any etcd member. */
   snapshot: z.object({ path: z.string(), revision: z.int() }).nullable(),
   ranking: z.array(
     z.object({
@@ -58,7 +58,7 @@ export type Comparison = z.output<typeof comparisonObject>;
 export async function compareEvidence(request: ComparisonRequest): Promise<Comparison> {
   const jq = await loadJq();
   const { stdout, stderr, exitCode } = jq.raw(
-    JSON.stringify(request.files.map(readEvidence)),
+    JSON.stringify(request.files.map(parseTriageReport)),
     request.program,
     [
       ...['--argjson', 'now', String(Math.floor(request.now))],
@@ -70,8 +70,8 @@ export async function compareEvidence(request: ComparisonRequest): Promise<Compa
   return comparisonObject.parse(JSON.parse(stdout));
 }
 
-/** Turns a file into an input of the jq program. */
-function readEvidence({ file, text }: EvidenceFile) {
+/** Parses and validates a triage report, as input for compare.jq. */
+function parseTriageReport({ file, text }: EvidenceFile) {
   const evidence = tryParseJson(text);
   if (evidence === undefined) return { file, problem: 'not valid JSON' };
   const read = evidenceObject.safeParse(evidence);

@@ -11,9 +11,15 @@ const etcdId = line.regex(/^[0-9a-f]{1,16}$/u);
 const count = z.int().min(0);
 
 /**
- * leader, no-leader: as the member reports. unsettled: it names a leader but cannot serve reads.
- * closed: connection refused. silent: unreachable. mute: connected, but no response. none: the probe
- * did not finish. unasked: no client certificate to query it with. broken: the query failed.
+ * The result of probing an etcd member:
+ * - `leader`, `no-leader`: the member reports that it has a leader, or that it has none.
+ * - `unsettled`: the member names a leader, but cannot serve reads.
+ * - `closed`: the connection was refused.
+ * - `silent`: the host is unreachable.
+ * - `mute`: the member accepted the connection, but did not respond.
+ * - `none`: the probe did not finish.
+ * - `unasked`: this host has no client certificate for the query.
+ * - `broken`: the query failed.
  */
 const memberState = z.enum([
   ...(['leader', 'no-leader', 'unsettled', 'unasked', 'broken'] as const),
@@ -37,7 +43,7 @@ const memberFields = {
   committed: count.optional(),
   keys: count.optional(),
   databaseBytes: count.optional(),
-  /** Seconds between its clock and that of this host. */
+  /** The difference in seconds between the member's clock and this host's clock. */
   clockGap: count.optional(),
 };
 
@@ -49,7 +55,9 @@ const addressObject = z.strictObject({
   peerPort: portState.optional(),
 });
 
-/** The state of a host as probed from this host. Of its addresses, the one with the most informative answer is used. */
+/**
+ * What this host's probes found out about one host. If several addresses answer, the most informative answer is used.
+ */
 const hostObject = z.strictObject({
   ...memberFields,
   mode: hostMode,
@@ -59,8 +67,13 @@ const hostObject = z.strictObject({
 });
 
 /**
- * The local etcd data. state: running (reported by etcd), copy (read with --deep), stopped (file
- * metadata only), absent, unread (no response, or not root), client (client hosts have none).
+ * This host's etcd data. `state` says where the values come from:
+ * - `running`: the running etcd has reported them.
+ * - `copy`: --deep has read them from a copy of the data.
+ * - `stopped`: etcd is stopped, so only file metadata is known.
+ * - `absent`: there is no data.
+ * - `unread`: etcd did not respond, or the script did not run as root.
+ * - `client`: this is a client host, which has no etcd data.
  */
 const dataObject = z.strictObject({
   state: z.enum(['running', 'copy', 'stopped', 'absent', 'unread', 'client']),
@@ -73,13 +86,13 @@ const dataObject = z.strictObject({
   raftIndex: count.optional(),
   committed: count.optional(),
   raftTerm: count.optional(),
-  /** A lower bound, from the name of the last WAL file. */
+  /** A lower bound for the Raft index, taken from the name of etcd's last WAL file. */
   raftIndexAtLeast: count.optional(),
   snapTerm: count.optional(),
   snapIndex: count.optional(),
   logFiles: count.optional(),
   databaseBytes: count.optional(),
-  /** Everything below etcd/member. */
+  /** The total size of the files under etcd/member. */
   bytes: count.optional(),
   lastWrite: time.optional(),
   /** The recovery that restored this data. */
@@ -99,7 +112,7 @@ const snapshotObject = z.strictObject({
   /** The storage version of etcd. */
   storage: line.optional(),
   checksum: z.enum(['good', 'bad']).optional(),
-  /** The fingerprint of its CA. Omitted if that differs from this host's CA. */
+  /** The fingerprint of the backup's CA certificate. Omitted if this host has a different CA. */
   ca: sha256.optional(),
 });
 
@@ -110,24 +123,27 @@ const findingObject = z.strictObject({
   expected: line.optional(),
   found: z.string().optional(),
   remedy: line.optional(),
-  /** The lines to paste, if the remedy has any. */
+  /** The commands that fix the problem, if there are any. */
   commands: z.array(line).optional(),
 });
 
 /** The report that triage.sh --json prints on one host. */
 export const evidenceObject = z.strictObject({
   format: z.literal('evidence/1'),
-  /** When it was collected, by the clock of this host. */
+  /** When the report was made, by this host's clock. */
   time,
   cluster: id,
-  /** Digest of the inventory of the bundle, as in plan.json. */
+  /** The digest of the bundle's inventory, as in plan.json. */
   inventory: sha256,
-  /** The host on which it was collected. */
+  /** The host on which the report was made. */
   host: id,
   machine: z.strictObject({ name: line, bash: line, root: z.boolean() }),
   /**
-   * kept: enough hosts for the quorum have a leader. split: two clusters have one. unclear: no clear
-   * answer, or fewer hosts have a leader, as during a recovery.
+   * Whether the cluster has quorum. `state` is one of:
+   * - `kept`: enough servers for quorum have a leader.
+   * - `lost`: quorum is lost.
+   * - `split`: two clusters each have a leader.
+   * - `unclear`: the probes gave no clear answer, or too few servers have a leader, as during a recovery.
    */
   verdict: z.strictObject({
     state: z.enum(['kept', 'lost', 'unclear', 'split']),
@@ -135,7 +151,7 @@ export const evidenceObject = z.strictObject({
     servers: count,
     quorum: count,
   }),
-  /** Every host of the plan, by id. */
+  /** Every host of the inventory, by id. */
   hosts: z.record(id, hostObject),
   data: dataObject,
   swarm: z
@@ -145,7 +161,7 @@ export const evidenceObject = z.strictObject({
       autolocked: z.boolean().optional(),
     })
     .optional(),
-  /** RUNNING/WANTED replicas of the services of the plan. */
+  /** The replica count of each Control Plane service, as RUNNING/WANTED. */
   services: z.record(word, line).optional(),
   controlPlane: z
     .strictObject({ container: serviceState.optional(), unit: serviceState.optional() })
@@ -178,7 +194,7 @@ export const evidenceObject = z.strictObject({
 });
 export type Evidence = ValueOf<typeof evidenceObject>;
 
-/** The JSON Schema (draft 2020-12) of the evidence. */
+/** The JSON Schema (draft 2020-12) of a triage report. */
 export function evidenceSchema(): Readonly<Record<string, unknown>> {
   return {
     title: 'Evidence of one host',

@@ -12,7 +12,7 @@ import { readHostFacts } from './hosts.ts';
 /** How the API is reached. */
 export interface Access {
   readonly url: URL;
-  /** PEM contents, for https. */
+  /** The certificates and the key for https, as PEM text. */
   readonly certificates: { readonly ca?: string; readonly cert?: string; readonly key?: string };
   /** Timeout of each request, in milliseconds. */
   readonly limit: number;
@@ -62,7 +62,8 @@ async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
   const release = version.ok ? getStringField(version.value, 'version') : null;
   const scheme = access.url.protocol === 'https:' ? 'https' : 'http';
   const port = Number(access.url.port || (scheme === 'https' ? 443 : 80));
-  // The URL's port is the API port only of the host that the URL names. A tunnel or proxy matches no host.
+  // Use the URL's port as the API port, but only for the host that the URL names. If the URL names a tunnel or proxy,
+  // no host gets that port.
   const [host, ...others] = facts.hosts.filter((each) =>
     matchesAddress(access.url, each.addresses),
   );
@@ -77,7 +78,7 @@ async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
   };
 }
 
-/** Returns null if the client certificate and its key are usable. */
+/** Returns what is wrong with the client certificate or its key, or null if both are usable. */
 function checkCertificates(certificates: Access['certificates']): ApiProblem | null {
   const { cert = '', key = '' } = certificates;
   const why = 'The API was not queried, because TLS needs a certificate and its key.';
@@ -124,7 +125,7 @@ function matchesAddress({ hostname }: URL, addresses: HostFacts['addresses'] = [
   });
 }
 
-/** The value is undefined if the response is not JSON. */
+/** The parsed body of an API response. `value` is undefined if the body is not JSON. */
 type ApiResponse = Result<{ value: unknown }>;
 
 function getStringField(object: unknown, name: string): string | null {

@@ -14,7 +14,7 @@ export interface Comparison {
 interface Setting {
   readonly name: string;
   readonly expected: string | number;
-  /** Undefined if the source does not report the setting. */
+  /** The setting's value in the cluster. Undefined if the API does not report it. */
   readonly actual: string | number | undefined;
 }
 
@@ -61,7 +61,8 @@ function listClusterSettings({ orchestrator, api }: Inventory, facts: Facts): re
 }
 
 function listHostSettings(host: Host, reported: HostFacts): readonly Setting[] {
-  // Scripts reach etcd at the first address, and its certificate covers only the peer addresses.
+  // The inventory's first address must be one of the host's peer addresses. Scripts reach etcd at that address, and
+  // etcd's certificate covers only the peer addresses.
   const [address] = host.addresses;
   const peers = reported.peerAddresses?.map((peer) => canonicalAddress(peer) ?? peer);
   const peer = peers?.includes(address) ? address : peers?.join(' or ');

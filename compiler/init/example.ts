@@ -1,6 +1,6 @@
-// The inventory that "plan init --example" writes: to edit, or to see a bundle without a cluster.
+// The inventory that "plan init --example" writes. Users can edit it, or compile it to see a bundle without a cluster.
 
-/** Its addresses are for documentation, so no script can reach a host by mistake. */
+/** The example uses IP addresses that are reserved for documentation, so no script can reach a real host by mistake. */
 export const exampleInventory = `{
   // Gives editors completion and help for every key. "plan schema" prints the same file.
   "$schema": "./inventory.schema.json",

@@ -13,9 +13,9 @@ export interface HostFacts {
   readonly apiPort?: number;
   readonly etcdClientPort?: number;
   readonly etcdPeerPort?: number;
-  /** The name of its service in the stack file. */
+  /** The name of the host's service in the stack file. */
   readonly serviceKey?: string;
-  /** Id of its Swarm node. */
+  /** The id of the host's Swarm node. */
   readonly node?: string;
   /** Sentences for the host's notes. */
   readonly remarks?: readonly string[];
@@ -23,9 +23,9 @@ export interface HostFacts {
 
 /** What the API or a file reports about the cluster. */
 export interface Facts {
-  /** A URL or a file name, for messages. */
+  /** The URL or file that these facts come from, for use in messages. */
   readonly source: string;
-  /** Whether this source lists the cluster's actual hosts, or only the services that a stack file deploys. */
+  /** `cluster` if `hosts` lists the cluster's actual hosts. `stack` if it lists only the services in a stack file. */
   readonly authority: 'cluster' | 'stack';
   readonly hosts: readonly HostFacts[];
   readonly orchestrator?: 'swarm' | 'systemd';

@@ -18,7 +18,7 @@ const hostEntry = z.looseObject({
   ipv4_address: z.string().optional(),
 });
 
-/** Up to 0.4 the response was a bare array. */
+/** The response of GET /v1/hosts. Up to Control Plane 0.4, it was a bare array. */
 const hostsResponse = z.union([
   z.looseObject({ hosts: z.array(hostEntry).min(1) }),
   z
@@ -39,12 +39,12 @@ export function readHostFacts(value: unknown, source: string): Result<{ facts: F
     source,
     authority: 'cluster',
     orchestrator: reported,
-    hosts: hosts.map(readHostEntry),
+    hosts: hosts.map(readHostRecord),
   };
   return { ok: true, facts };
 }
 
-function readHostEntry(host: z.output<typeof hostEntry>): HostFacts {
+function readHostRecord(host: z.output<typeof hostEntry>): HostFacts {
   const { id, data_dir, etcd_mode, ipv4_address, cohort, status } = host;
   const peerAddresses = (host.peer_addresses ?? [ipv4_address ?? '']).filter(Boolean);
   const addresses = [...new Set([...peerAddresses, ...(host.client_addresses ?? [])])].filter(

@@ -27,30 +27,30 @@ import { buildInventory } from './merge.ts';
 import { checkSameCluster } from './same-cluster.ts';
 import { readStackFacts } from './stack.ts';
 
-/** Where to read about the cluster, and the output file. If there is nothing to read, an example is written. */
+/** The inputs and the output file of `plan init`. Without any input, an example inventory is written. */
 export interface InitRequest {
   readonly api: Access | null;
   readonly hostsFile: string | null;
   readonly stackFile: string | null;
   readonly cluster: string | null;
   readonly out: string;
-  /** Such as `plan init 0.1.0`. */
+  /** The program and version to name in the inventory's notes, such as `plan init 0.1.0`. */
   readonly writtenBy: string;
 }
 
-/** What was written. */
+/** A summary of the files that `plan init` has written. */
 export interface Written {
   readonly file: string;
-  /** The JSON Schema next to it, unless that already existed. */
+  /** The path of the JSON Schema that was written next to the inventory, or null if none was written. */
   readonly schema: string | null;
   readonly hosts: number;
-  /** The placeholders, in file order. */
+  /** One diagnostic for each `??` placeholder that the user still has to fill in, in file order. */
   readonly questions: readonly Diagnostic[];
 }
 
 /**
- * Writes an inventory, even one with problems, unless the file already exists. `complete` may fill in
- * placeholders first.
+ * Writes an inventory, even if it has problems, but never overwrites a file. The callback `complete` can fill in
+ * placeholders before the file is written.
  */
 export async function initInventory(
   request: InitRequest,
@@ -92,7 +92,7 @@ export async function initInventory(
   return { exit: hasErrors(diagnostics) ? 1 : 0, diagnostics, sources, result };
 }
 
-/** Checks an inventory against the cluster. `exit`: 0 no differences, 1 differences, 2 could not run. */
+/** Compares an inventory with the cluster. The exit status is 0 if they match, 1 if they differ, and 2 on an error. */
 export async function compareInventory(
   request: InitRequest,
   given: string,
@@ -145,7 +145,7 @@ async function readSourceFile(
 }
 
 function parseHostsFile(given: string, file: string): Source {
-  // "curl -i" saves the header, too.
+  // Strip the HTTP headers, which "curl -i" saves along with the body.
   const text = given.replace(/^HTTP\/.*?\n\n/su, '');
   const message = {
     why: 'The inventory is built from the list of hosts.',
@@ -168,7 +168,7 @@ function parseHostsFile(given: string, file: string): Source {
   );
 }
 
-/** Fails if the file exists, and leaves no partial file behind. */
+/** Writes a new file. Throws if the file exists, and leaves no partial file behind. */
 function createFile(file: string, text: string): void {
   const descriptor = openSync(file, 'wx');
   try {
@@ -181,7 +181,10 @@ function createFile(file: string, text: string): void {
   }
 }
 
-/** The schema only helps editors, so an existing file or a write error is ignored. */
+/**
+ * Writes the inventory's JSON Schema, and returns its path. The schema only helps editors, so an existing file or a
+ * write error just returns null.
+ */
 function writeSchema(file: string): string | null {
   try {
     createFile(file, `${JSON.stringify(inventorySchema(), null, 2)}\n`);

@@ -1,5 +1,5 @@
-// Merges the facts of several sources into an inventory. Missing or conflicting values become placeholders,
-// with hints that work without the API and without a Swarm leader.
+// Builds an inventory from what the API and the user's files report. A missing or conflicting value becomes a
+// placeholder with a hint on how to find it. The hints need neither the API nor a Swarm leader.
 
 import { compareIds } from '../cluster/hosts.ts';
 import { createPlaceholder, getPlaceholderHint } from '../inventory/placeholder.ts';
@@ -9,11 +9,11 @@ import type { Facts, HostFacts } from './facts.ts';
 /** Values from the command line. */
 export interface InventoryOptions {
   readonly cluster: string | null;
-  /** Such as `plan init 0.1.0`. */
+  /** The program and version to name in the inventory's notes, such as `plan init 0.1.0`. */
   readonly writtenBy: string;
 }
 
-/** The inventory, as JSON. */
+/** Merges the facts from all sources into an inventory, ready to be written as JSON. */
 export function buildInventory(
   sources: readonly Facts[],
   given: InventoryOptions,
@@ -61,7 +61,7 @@ const backupQuestions = {
   ],
 };
 
-/** Tells the user where to find a setting. Paths have no default. */
+/** Returns a hint on where to find a setting. `fallback` is the setting's default, and is omitted for paths. */
 type Hint = (variable: string, fallback?: string | number) => string;
 
 const hintForSwarm: Hint = (variable, fallback) => {
@@ -85,7 +85,10 @@ interface HostGroup {
   readonly all: readonly (HostFacts & { readonly source: string })[];
 }
 
-/** The hosts of the cluster if a source lists them, else those of the stack; in the order of ids. */
+/**
+ * Groups the facts by host, sorted by id. The API's list decides which hosts exist. Without that list, the stack file
+ * decides.
+ */
 function groupByHost(sources: readonly Facts[]): readonly HostGroup[] {
   const all = sources.flatMap(({ source, authority, hosts }) =>
     hosts.map((host) => ({ ...host, source, authority })),
@@ -119,7 +122,7 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
     `on the host: ls -d ${quoteShellWord(`${known}/etcd/member`)} (server if it exists, otherwise client)`,
   );
   const port = (fact: keyof HostFacts, variable: string, fallback: number) => {
-    // A client host runs no etcd, so nobody is asked for its ports.
+    // A client host runs no etcd, so do not ask the user for its etcd ports.
     const isNeeded = mode !== 'client' || fact === 'apiPort';
     const how = isNeeded ? hint(variable, fallback) : null;
     return mergeFact(all, fact, how) ?? undefined;
@@ -135,7 +138,7 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
       etcdClient: port('etcdClientPort', 'PGEDGE_ETCD_SERVER__CLIENT_PORT', 2379),
       etcdPeer: port('etcdPeerPort', 'PGEDGE_ETCD_SERVER__PEER_PORT', 2380),
     },
-    // By default a service is named after the host.
+    // By default a service is named after its host, so ask only if the stack file uses another name.
     ...(key === undefined || key === id
       ? {}
       : {
@@ -149,7 +152,7 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
   };
 }
 
-/** The value that the sources agree on, or a placeholder if it is missing or they conflict. */
+/** Returns the value on which all sources agree. If the value is missing or disputed, returns a placeholder instead. */
 function mergeFact<Source extends { readonly source: string }, Key extends keyof Source>(
   sources: readonly Source[],
   key: Key,
@@ -164,7 +167,7 @@ function mergeFact<Source extends { readonly source: string }, Key extends keyof
   return said[0]?.[key] ?? (how === null ? null : createPlaceholder(how));
 }
 
-/** Uses the cluster ID unless it is a generated UUID or not a valid name. */
+/** Names the cluster after its ID. If the ID is a generated UUID or not a valid name, returns a placeholder. */
 function chooseClusterName(sources: readonly Facts[]): string {
   const ids = new Set(sources.flatMap(({ clusterId }) => clusterId ?? []));
   const [id] = ids;

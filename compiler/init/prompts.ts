@@ -53,8 +53,8 @@ async function askUntilValid(
     const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
     return { edited, problem: listProblems(edited).find(({ what }) => !known.has(what)) };
   };
-  // If backups have an off-host target, pressing Enter must not choose unencrypted copies. It keeps the placeholder for
-  // the encryption key instead.
+  // If backups are copied off the host, pressing Enter must not turn off their encryption. Enter then leaves the
+  // question about the encryption key open.
   const usual = findDefault(question.path);
   const isExposing = question.path.includes('recipients') && tryAnswer(usual).problem !== undefined;
   const fallback = isExposing ? undefined : usual;
@@ -78,8 +78,8 @@ function parseAnswer(answer: string, { path, isList }: Question): unknown {
 }
 
 /**
- * In a file these diagnostics are only notes, because set-up.sh tests the backup target on each server. At a prompt
- * they are shown at once, because the user can still correct the answer.
+ * Diagnostics about a suspicious backup target, which make a prompt reject the answer. In an inventory file they are
+ * only notes, because set-up.sh later tests the target on each server.
  */
 const likelyMistakes: readonly Code[] = ['INV059', 'INV065'];
 

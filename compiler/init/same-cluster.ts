@@ -1,11 +1,11 @@
-// Detects sources that describe different clusters, such as production's API and staging's stack file.
+// Detects inputs of `plan init` that describe different clusters, such as production's API and staging's stack file.
 
 import { isIP } from 'node:net';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { normalizeAddress } from '../inventory/rules/draft.ts';
 import type { Facts, HostFacts } from './facts.ts';
 
-/** Reports each source that has no host in common with the first one. */
+/** Reports each input (API or file) that has no host in common with the first input. */
 export function checkSameCluster([first, ...others]: readonly Facts[]): readonly Diagnostic[] {
   if (first === undefined) return [];
   return others
@@ -26,7 +26,7 @@ export function checkSameCluster([first, ...others]: readonly Facts[]): readonly
 function mayBeSameHost(a: HostFacts, b: HostFacts): boolean {
   if (a.id !== undefined && b.id !== undefined && a.id !== b.id) return false;
   if (a.addresses === undefined || b.addresses === undefined) return true;
-  // Only a name server could tell whether a name and an IP address are the same host.
+  // A host name and an IP address cannot be compared without DNS, so assume that they match.
   const kinds = a.addresses.map(isIpAddress);
   if (!b.addresses.some((address) => kinds.includes(isIpAddress(address)))) return true;
   const addresses = a.addresses.map(normalizeAddress);

@@ -39,13 +39,16 @@ export function readStackFacts(text: string, source: string): Result<{ facts: Fa
     authority: 'stack',
     orchestrator: 'swarm',
     hosts: all.map(({ host }) => host),
-    ...intersectFacts(all.map(({ cluster }) => cluster)),
+    ...keepAgreedFacts(all.map(({ cluster }) => cluster)),
     ...mergeDockerSockets(all),
   };
   return { ok: true, facts };
 }
 
-/** Recognizes a service by its image or its settings, or by sharing the image of such a service. */
+/**
+ * Finds the Control Plane's services by their image or their PGEDGE_ variables. Any other service with the same image
+ * counts too.
+ */
 function findControlPlaneServices(services: Values): readonly (readonly [string, Values])[] {
   const all = Object.entries(services).map(([key, service]) => [key, asRecord(service)] as const);
   const isControlPlane = ({ image, environment }: Values) => {
@@ -73,7 +76,7 @@ function runsOnSeveralHosts({ deploy }: Values): boolean {
 }
 
 /** The facts that all services agree on. */
-function intersectFacts(all: readonly ClusterFacts[]): ClusterFacts {
+function keepAgreedFacts(all: readonly ClusterFacts[]): ClusterFacts {
   const [first = {}] = all;
   const agreed = Object.entries(first).filter(([key, value]) =>
     all.every((each) => Reflect.get(each, key) === value),
@@ -82,8 +85,8 @@ function intersectFacts(all: readonly ClusterFacts[]): ClusterFacts {
 }
 
 /**
- * Combines the services' Docker sockets. If the services disagree about any other setting, the inventory gets a
- * placeholder. This setting needs separate handling, because it would silently get its default.
+ * Returns the Docker socket that all services use, or a placeholder if they differ. Other disputed settings are simply
+ * left out, but a missing socket would silently get its default.
  */
 function mergeDockerSockets(services: readonly ReturnType<typeof readService>[]): ClusterFacts {
   const keyBySocket = new Map(
@@ -110,7 +113,7 @@ function readService(
   service: Values,
 ): { readonly host: HostFacts; readonly cluster: ClusterFacts } {
   const environment = readEnvironment(service.environment);
-  // Defaults cannot be assumed if settings may come from a file that we cannot read.
+  // If a service may take settings from a file, an unset variable does not mean that its default applies.
   const isComplete = service.env_file === undefined && !usesConfigFile(service);
   const setting = (variable: string, fallback?: string): string | undefined => {
     const text = environment.get(variable) ?? (isComplete ? fallback : undefined);
@@ -150,7 +153,9 @@ function readService(
   };
 }
 
-/** Returns a service's addresses with the peer addresses first, because the first of those is in its certificate. */
+/**
+ * Returns a service's addresses, peer addresses first. An inventory's first address must be in the host's certificate.
+ */
 function readAddresses(
   setting: (variable: string) => string | undefined,
 ): readonly string[] | undefined {
@@ -160,7 +165,10 @@ function readAddresses(
   return [...new Set([...peers, ...list(setting('PGEDGE_CLIENT_ADDRESSES'))])];
 }
 
-/** Accepts a list of NAME=VALUE or a mapping. A bare name is inherited from the deploying shell. */
+/**
+ * Reads a service's `environment`, which is a list of NAME=VALUE or a mapping. A name without a value becomes
+ * `${NAME}`, because Docker takes that value from the shell at deployment.
+ */
 function readEnvironment(given: unknown): ReadonlyMap<string, string> {
   const entries = Array.isArray(given)
     ? given.map((each) => /^([^=]*)(?:=(.*))?$/su.exec(readScalar(each))?.slice(1) ?? [])
@@ -180,7 +188,7 @@ interface Mount {
   readonly target: string;
 }
 
-/** What is mounted from the host. */
+/** Lists the host paths that a service mounts into its container. */
 function readBindMounts(given: unknown): readonly Mount[] {
   return (Array.isArray(given) ? given : []).flatMap((volume: unknown): readonly Mount[] => {
     const { source, target } = asRecord(volume);
@@ -192,7 +200,7 @@ function readBindMounts(given: unknown): readonly Mount[] {
   });
 }
 
-/** The path on the host of a path in the container. */
+/** Translates a path in the container to the matching path on the host. */
 function resolveHostPath(given: string | undefined, mounts: readonly Mount[]): string | undefined {
   const path = given && tidyDirectory(given);
   const inside = ({ target }: Mount) => path === target || path?.startsWith(`${target}/`);
@@ -201,7 +209,9 @@ function resolveHostPath(given: string | undefined, mounts: readonly Mount[]): s
   return mount.source + path.slice(mount.target.length);
 }
 
-/** Returns undefined if the service mounts no socket, so that the default applies. */
+/**
+ * Returns the host path of a service's Docker socket. If none is mounted, returns undefined, so the default applies.
+ */
 function readDockerSocket({ volumes = [] }: Values, mounts: readonly Mount[]): string | undefined {
   const socket =
     resolveHostPath('/var/run/docker.sock', mounts) ?? resolveHostPath('/run/docker.sock', mounts);
@@ -209,7 +219,7 @@ function readDockerSocket({ volumes = [] }: Values, mounts: readonly Mount[]): s
   return createPlaceholder(`on a host: ${findSocket}`);
 }
 
-/** The Swarm node that a service is bound to. */
+/** Returns the id of the Swarm node to which a placement constraint pins the service. */
 function readNodeId(deploy: unknown): string | undefined {
   return readConstraints(asRecord(deploy).placement)
     .map((each) => /^\s*node\.id\s*==\s*([a-z0-9]+)\s*$/u.exec(each)?.[1])

@@ -15,7 +15,7 @@ export const stackFileAdvice = {
   remedy: 'Pass the file that you deployed with "docker stack deploy -c FILE".',
 };
 
-/** Enough for a thousand services that share their settings. */
+/** The most values that YAML aliases may expand to. It is enough for a thousand services that share their settings. */
 const maxAliasedNodes = 200_000;
 
 /** Returns the value of a YAML document, with merge keys applied. */
@@ -35,7 +35,7 @@ export function parseYaml(text: string, file: string): Result<{ value: unknown }
     );
   }
   try {
-    // The library's own limit rejects large legitimate stacks; checkAliases replaces it.
+    // Turn off the YAML library's limit on aliases, which rejects large valid stacks. checkAliases has its own limit.
     return { ok: true, value: document.toJS({ maxAliasCount: -1 }) };
   } catch (error) {
     return fail(describeInvalidYaml(getErrorMessage(error), file, null));

@@ -6,14 +6,18 @@ import type { Code } from '../diagnostics/codes.ts';
 
 const hostName =
   /^([0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?\.)*[0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?$/u;
-/** A name that ends like this is read as a number by inet_aton(3). */
+/**
+ * Matches a host name that ends in a number. Such a name is rejected, because inet_aton(3) may read it as an address.
+ */
 const numericEnd = /(^|\.)([0-9]+|0x[0-9a-f]*)$/iu;
 const localName =
   /(^|\.)(localhost[46]?|localhost[46]?\.localdomain[46]?|ip6-(localhost|loopback))$/u;
 
 /**
- * Normalizes to dotted decimal (including IPv4-mapped addresses), RFC 5952 IPv6 or a lower-case
- * name. Returns null for invalid input.
+ * Returns the standard spelling of an address, or null if the address is invalid:
+ * - IPv4, even if mapped into IPv6, becomes dotted decimal.
+ * - IPv6 follows RFC 5952.
+ * - A host name becomes lower case.
  */
 export function canonicalAddress(text: string): string | null {
   if (isIPv4(text)) return text;
@@ -27,16 +31,20 @@ function canonicalIPv6(text: string): string {
   return address.isIPv4MappedAddress() ? address.toIPv4Address().toString() : address.toString();
 }
 
-/** Interprets octal, hexadecimal and short forms as inet_aton(3) does. */
+/** Converts an IPv4 address in octal, hexadecimal or short notation to dotted decimal, as inet_aton(3) does. */
 export function parseLegacyAddress(text: string): string | null {
   return ip.IPv4.isValid(text) ? ip.IPv4.parse(text).toString() : null;
 }
 
-/** Flags a normalized address that other hosts cannot use to reach a single machine. */
+/** Returns why other hosts cannot use an address, such as a loopback or multicast address, or null if they can. */
 export function findAddressProblem(
   address: string,
 ): { readonly code: Extract<Code, 'INV028' | 'INV050'>; readonly kind: string } | null {
-  const range = ip.isValid(address) ? rangeOf(address) : localName.test(address) ? 'loopback' : '';
+  const range = ip.isValid(address)
+    ? classifyAddressRange(address)
+    : localName.test(address)
+      ? 'loopback'
+      : '';
   if (range === 'loopback') return { code: 'INV028', kind: 'loopback' };
   if (range === 'linkLocal') return { code: 'INV028', kind: 'link-local' };
   const kind = kinds[range];
@@ -51,11 +59,11 @@ const kinds: Readonly<Record<string, string>> = {
   compatible: 'obsolete (IPv4-compatible)',
 };
 
-function rangeOf(address: string): string {
+function classifyAddressRange(address: string): string {
   const read = ip.parse(address);
   const range = read.range();
   const [first = 0, ...others] = read.toByteArray();
-  // Documentation ranges are reserved too, but are allowed because examples use them.
+  // Of the reserved IPv4 ranges, reject only 240.0.0.0/4. Our examples use the ranges reserved for documentation.
   if (range === 'reserved' && read.kind() === 'ipv4' && first >= 240) return 'future';
   const isCompatible =
     read.kind() === 'ipv6' && [first, ...others.slice(0, 11)].every((byte) => byte === 0);

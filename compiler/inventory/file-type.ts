@@ -1,4 +1,4 @@
-// Recognizes files passed by mistake instead of an inventory, to suggest the right command.
+// Recognizes a file that the user has passed by mistake instead of an inventory, and suggests the right command.
 
 import { isObject } from '../io/json.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
@@ -8,9 +8,9 @@ export interface DetectedFileType {
   readonly command: string;
 }
 
-/** Returns null unless the value is clearly something other than an inventory. */
+/** Identifies JSON that is clearly not an inventory, such as a plan.json. Returns null if it may be an inventory. */
 export function detectJsonType(value: unknown, file: string): DetectedFileType | null {
-  if (Array.isArray(value)) return isHostList(value) ? hostsResponse(file) : null;
+  if (Array.isArray(value)) return isHostList(value) ? describeHostsResponse(file) : null;
   if (!isObject(value)) return null;
   const { format, hosts, cluster, $schema, properties } = value;
   if (typeof format === 'string' && format.startsWith('plan/')) {
@@ -22,8 +22,8 @@ export function detectJsonType(value: unknown, file: string): DetectedFileType |
       command: `plan choose ${quoteShellWord(file)} INVENTORY`,
     };
   }
-  if (isObject(value.services)) return stack(file);
-  if (cluster === undefined && isHostList(hosts)) return hostsResponse(file);
+  if (isObject(value.services)) return describeStackFile(file);
+  if (cluster === undefined && isHostList(hosts)) return describeHostsResponse(file);
   if (typeof $schema === 'string' && isObject(properties)) {
     return { what: 'a JSON Schema', command: 'plan compile INVENTORY' };
   }
@@ -32,24 +32,24 @@ export function detectJsonType(value: unknown, file: string): DetectedFileType |
 
 export function detectTextType(text: string, file: string): DetectedFileType | null {
   if (/^(?:services|"services"|'services'):/mu.test(text)) {
-    return stack(file);
+    return describeStackFile(file);
   }
   return null;
 }
 
-/** Whether a value is an inventory, as opposed to a plan. */
+/** Whether a JSON value is an inventory, as opposed to a plan.json. */
 export function isInventory(value: unknown): boolean {
   return isObject(value) && typeof value.cluster === 'string' && Array.isArray(value.hosts);
 }
 
-function hostsResponse(file: string): DetectedFileType {
+function describeHostsResponse(file: string): DetectedFileType {
   return {
     what: 'a GET /v1/hosts response',
     command: `plan init --from-hosts ${quoteShellWord(file)}`,
   };
 }
 
-function stack(file: string): DetectedFileType {
+function describeStackFile(file: string): DetectedFileType {
   return { what: 'a stack file', command: `plan init --from-stack ${quoteShellWord(file)}` };
 }
 

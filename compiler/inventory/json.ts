@@ -23,10 +23,10 @@ import {
 /** Keys and indices from the root of the text to a value. */
 export type Path = readonly (string | number)[];
 
-/** Returns the span of a value, or the start of its closest ancestor if it is missing. */
+/** Returns where a value is in the text. For a missing value, returns the start of its closest ancestor. */
 export type Locate = (path: Path) => Span;
 
-/** `value` is meaningless when `broken` is true. */
+/** A parsed JSON file. If the text could not be parsed, `broken` is true, and `value` must not be used. */
 export interface JsonDocument {
   readonly broken: boolean;
   readonly value: unknown;
@@ -49,14 +49,14 @@ interface SourceNode {
 }
 
 const maxDepth = 32;
-/** An inventory of a thousand hosts has fewer than 100,000 tokens. */
+/** The most JSON tokens that are read. Even an inventory of a thousand hosts has fewer than 100,000. */
 const maxTokens = 400_000;
 export const initHint =
   '"plan init" writes an inventory; "plan init --example" writes one to edit.';
-/** Garbage input can produce millions of errors. */
+/** The most errors that are collected, because garbage input can produce millions. */
 export const maxProblems = 10_000;
 
-// jsonc-parser numbers these in a const enum, which does not exist at run time.
+// jsonc-parser's token types. They are repeated here because its const enum does not exist at run time.
 const openBrace = 1;
 const closeBrace = 2;
 const openBracket = 3;
@@ -68,12 +68,12 @@ const end = 17;
  * only in diagnostics.
  */
 export function readJson(text: string, file: string): JsonDocument {
-  const position = positions(text);
+  const position = createPositionLookup(text);
   const span = ({ offset, length }: Range): Span => ({
     ...position(offset),
     end: position(offset + length),
   });
-  const { tokens, overflow } = scan(text);
+  const { tokens, overflow } = countTokens(text);
   if (overflow !== null) {
     const at = [file, span(overflow)] as const;
     const remedy = 'Check that this file is the inventory.';
@@ -89,11 +89,11 @@ export function readJson(text: string, file: string): JsonDocument {
             why: 'An inventory has only a few levels.',
             remedy,
           });
-    return unreadable([problem]);
+    return createBrokenDocument([problem]);
   }
   if (tokens === 0) {
     const what = text.trim() === '' ? 'the file is empty' : 'the file has only comments';
-    return unreadable([
+    return createBrokenDocument([
       createDiagnostic('INV001', file, {
         what,
         why: 'There is nothing to check.',
@@ -104,18 +104,18 @@ export function readJson(text: string, file: string): JsonDocument {
 
   const errors: ParseError[] = [];
   const tree = parseTree(text, errors, { allowTrailingComma: true });
-  const syntax = firstOfEachLine(errors.slice(0, maxProblems), position).map((error) => {
-    const { words, remedy, part } = syntaxProblem(error, text);
+  const syntax = keepFirstErrorPerLine(errors.slice(0, maxProblems), position).map((error) => {
+    const { words, remedy, part } = describeSyntaxError(error, text);
     return createDiagnostic('INV001', [file, span(part)], {
       what: `not JSON: ${words}`,
       why: 'Nothing else can be checked until the file is valid JSON.',
       remedy,
     });
   });
-  if (tree === undefined || syntax.length > 0) return unreadable(syntax);
+  if (tree === undefined || syntax.length > 0) return createBrokenDocument(syntax);
 
   const repeated: Diagnostic[] = [];
-  const { value, place } = walk(tree, tree, (key, again, first) => {
+  const { value, place } = buildValueWithPositions(tree, tree, (key, again, first) => {
     if (repeated.length >= maxProblems) return;
     const at = position(first.offset);
     repeated.push(
@@ -130,18 +130,18 @@ export function readJson(text: string, file: string): JsonDocument {
     broken: false,
     value,
     diagnostics: repeated,
-    locate: (path) => span(find(place, path, 'value')),
-    locateKey: (path) => span(find(place, path, 'key')),
+    locate: (path) => span(findRangeAtPath(place, path, 'value')),
+    locateKey: (path) => span(findRangeAtPath(place, path, 'key')),
   };
 }
 
-function unreadable(diagnostics: readonly Diagnostic[]): JsonDocument {
+function createBrokenDocument(diagnostics: readonly Diagnostic[]): JsonDocument {
   const nowhere: Locate = () => ({ line: 1, column: 1, end: { line: 1, column: 1 } });
   return { broken: true, value: null, diagnostics, locate: nowhere, locateKey: nowhere };
 }
 
 /** Counts tokens, stopping where the text becomes too long or too deep for a recursive parser. */
-function scan(text: string): { readonly tokens: number; readonly overflow: Range | null } {
+function countTokens(text: string): { readonly tokens: number; readonly overflow: Range | null } {
   const scanner = createScanner(text, true);
   let [depth, tokens] = [0, 0];
   for (let token: number = scanner.scan(); token !== end; token = scanner.scan()) {
@@ -157,7 +157,7 @@ function scan(text: string): { readonly tokens: number; readonly overflow: Range
 }
 
 /** Keeps only the first error on each line, because the later ones usually follow from it. */
-function firstOfEachLine(
+function keepFirstErrorPerLine(
   errors: readonly ParseError[],
   position: (offset: number) => Position,
 ): readonly ParseError[] {
@@ -171,7 +171,7 @@ function firstOfEachLine(
 }
 
 /** Describes a parse error, pointing at an invisible or lookalike character if there is one. */
-function syntaxProblem(
+function describeSyntaxError(
   { error, offset, length }: ParseError,
   text: string,
 ): { readonly words: string; readonly remedy: string; readonly part: Range } {
@@ -236,16 +236,16 @@ const syntaxMessages: Readonly<Record<string, string>> = {
 };
 
 /** Builds the value and its position index in one pass. */
-function walk(
+function buildValueWithPositions(
   node: Node,
   key: Range,
   onRepeated: (key: string, again: Range, first: Range) => void,
 ): { readonly value: unknown; readonly place: SourceNode } {
   const inside = new Map<string | number, SourceNode>();
-  const place = { value: partOf(node), key: partOf(key), inside };
+  const place = { value: copyRange(node), key: copyRange(key), inside };
   if (node.type === 'array') {
     const values = (node.children ?? []).map((child, i) => {
-      const walked = walk(child, child, onRepeated);
+      const walked = buildValueWithPositions(child, child, onRepeated);
       inside.set(i, walked.place);
       return walked.value;
     });
@@ -259,7 +259,7 @@ function walk(
     const text = String(name.value);
     const first = inside.get(text);
     if (first !== undefined) onRepeated(text, name, first.key);
-    const member = walk(content, name, onRepeated);
+    const member = buildValueWithPositions(content, name, onRepeated);
     inside.set(text, member.place);
     // defineProperty is used because assigning to the key __proto__ would change the object's prototype.
     Object.defineProperty(value, text, {
@@ -273,11 +273,11 @@ function walk(
 }
 
 // Copies only a node's range. The node refers to its parent, so keeping it would keep the whole tree in memory.
-function partOf({ offset, length }: Range): Range {
+function copyRange({ offset, length }: Range): Range {
   return { offset, length };
 }
 
-function find(root: SourceNode, path: Path, part: 'value' | 'key'): Range {
+function findRangeAtPath(root: SourceNode, path: Path, part: 'value' | 'key'): Range {
   let place = root;
   for (const step of path) {
     const next = place.inside.get(step);
@@ -288,7 +288,7 @@ function find(root: SourceNode, path: Path, part: 'value' | 'key'): Range {
 }
 
 /** Maps offsets to lines and columns by binary search. */
-function positions(text: string): (offset: number) => Position {
+function createPositionLookup(text: string): (offset: number) => Position {
   const starts = [0];
   for (const { index } of text.matchAll(/\r\n|\r|\n/gu)) {
     starts.push(index + (text.startsWith('\r\n', index) ? 2 : 1));

@@ -1,4 +1,4 @@
-// Decides whether the destinations of backups are somewhere else than on the servers.
+// Checks whether backups are copied to a place outside the servers.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { canonicalAddress } from './address.ts';
@@ -14,7 +14,9 @@ export function getRemote(target: string): string | null {
   return match?.[1] ?? match?.[2] ?? null;
 }
 
-/** Returns the name by which an rsync target points at one of these hosts, or null. */
+/**
+ * If an rsync target points at one of `hosts` or at localhost, returns the target's host name. Otherwise returns null.
+ */
 export function findOwnHost(
   {
     hosts,
@@ -27,7 +29,7 @@ export function findOwnHost(
   return names.includes(canonicalAddress(remote) ?? remote) ? remote : null;
 }
 
-/** Returns a note unless backups are copied to a place that would survive the loss of every server. */
+/** Returns a diagnostic if losing every server would also lose every backup. */
 export function checkOffHostCopy(
   { inventory, locate }: { readonly inventory: Inventory; readonly locate: Locate },
   file: string,

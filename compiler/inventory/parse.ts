@@ -55,9 +55,11 @@ import { skipOptionalQuestions } from './unanswered.ts';
 
 export interface ParsedInventory {
   readonly inventory: Inventory;
-  /** The hosts with their declared states. `inventory` omits those states if quorum survives the declared losses. */
+  /** The hosts with the states that the user has declared. If quorum is not lost, `inventory` omits those states. */
   readonly declared: readonly Voter[];
-  /** Position of a value, by its path in the text (hosts in the order of the text). */
+  /**
+   * Finds a value's position in the file. An index into `hosts` refers to the file's order, not to the sorted order.
+   */
   readonly locate: Locate;
   /** Warnings and notes. */
   readonly diagnostics: readonly Diagnostic[];
@@ -85,9 +87,9 @@ export function parseInventory(
   if (secret !== null) return fail(secret);
   const document = readJson(text, file);
   const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
-  if (other !== null) return fail(wrongFile(other, file));
+  if (other !== null) return fail(describeWrongFileType(other, file));
   const language = document.broken ? detectOtherLanguage(text) : null;
-  if (language !== null) return fail(wrongLanguage(language, file));
+  if (language !== null) return fail(describeWrongLanguage(language, file));
   if (document.broken) return { ok: false, diagnostics: sortDiagnostics(document.diagnostics) };
   const skipped = skipOptionalQuestions(document, file);
   tidyPastedValues(document.value);
@@ -100,12 +102,12 @@ export function parseInventory(
     ? []
     : checked.error.issues.slice(0, maxProblems);
   const draft = checked.success
-    ? toDraft(checked.data, lost)
-    : extractValidDraft(document.value, lost);
+    ? toRuleInput(checked.data, lost)
+    : collectValidFields(document.value, lost);
   const diagnostics = sortDiagnostics([
     ...document.diagnostics,
     ...skipped,
-    ...issues.flatMap((issue) => describeIssue(issue, document, file)),
+    ...issues.flatMap((issue) => describeSchemaIssue(issue, document, file)),
     ...checkInventoryRules(draft, file, document.locate).filter(
       ({ code }) => !irrelevant.has(code),
     ),
@@ -113,14 +115,14 @@ export function parseInventory(
   if (!checked.success || hasErrors(diagnostics)) return { ok: false, diagnostics };
   // If quorum survives the declared losses, ignore them, and compile the bundle as if before an incident.
   const isKept = diagnostics.some(({ code }) => code === 'INV034');
-  const inventory = resolve(checked.data, lost, isKept);
+  const inventory = completeInventory(checked.data, lost, isKept);
   const declared = markHostsLost(checked.data.hosts, lost);
   return { ok: true, inventory, declared, locate: document.locate, diagnostics };
 }
 
 /**
- * Detects a private key in the inventory. The error is reported alone and without a position, so that no source excerpt
- * can print the key.
+ * Detects a private key in the inventory. The error has no position and is the only one reported, so that no source
+ * excerpt can print the key.
  */
 function checkForPrivateKey(text: string, file: string): Diagnostic | null {
   const offset = text.search(/AGE-SECRET-KEY-(PQ-)?1|-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----/iu);
@@ -133,8 +135,8 @@ function checkForPrivateKey(text: string, file: string): Diagnostic | null {
 }
 
 /**
- * Detects a password in a backup target, and reports it without a source excerpt. It searches the unparsed text,
- * because the excerpt for a syntax error on the same line would print the password too.
+ * Detects a password in a backup target, and reports it without a source excerpt. This check runs before parsing,
+ * because a syntax error on the same line would print the password.
  */
 function checkForTargetPassword(text: string, file: string): Diagnostic | null {
   for (const found of text.matchAll(/"(rsync|rclone)"\s*:\s*"((?:[^"\\\n]|\\.){0,2048})/gu)) {
@@ -150,7 +152,7 @@ function checkForTargetPassword(text: string, file: string): Diagnostic | null {
   return null;
 }
 
-/** Returns the value of the inside of a JSON string, or the text as it is if it has an invalid escape. */
+/** Decodes JSON escapes such as `\n`. Returns the text unchanged if it has an invalid escape. */
 function decodeEscapes(text: string): string {
   try {
     return String(JSON.parse(`"${text}"`));
@@ -170,7 +172,7 @@ function applySystemdDefaults(value: unknown): void {
   }
 }
 
-function wrongFile({ what, command }: DetectedFileType, file: string): Diagnostic {
+function describeWrongFileType({ what, command }: DetectedFileType, file: string): Diagnostic {
   return createDiagnostic('INV060', [file, { line: 1, column: 1 }], {
     what: `this is ${what}, not an inventory`,
     why: 'Another command reads it.',
@@ -178,7 +180,7 @@ function wrongFile({ what, command }: DetectedFileType, file: string): Diagnosti
   });
 }
 
-function wrongLanguage(language: string, file: string): Diagnostic {
+function describeWrongLanguage(language: string, file: string): Diagnostic {
   return createDiagnostic('INV001', [file, { line: 1, column: 1 }], {
     what: `this looks like ${language}, but an inventory has to be JSON`,
     why: 'Nothing else can be checked until the file is valid JSON.',
@@ -186,13 +188,17 @@ function wrongLanguage(language: string, file: string): Diagnostic {
   });
 }
 
-/** Fills in what depends on other fields, and sorts the hosts. */
-function resolve(text: InventoryText, lost: readonly string[], isKept: boolean): Inventory {
+/** Fills in the defaults that depend on other fields, and sorts the hosts. */
+function completeInventory(
+  text: InventoryText,
+  lost: readonly string[],
+  isKept: boolean,
+): Inventory {
   const { cluster, notes, orchestrator, swarm, systemd, api, before, recovery } = text;
   const hosts = markHostsLost(text.hosts, lost).map(
     (host): Host => ({
       id: host.id,
-      addresses: firstAndRest(host.addresses.map((each) => canonicalAddress(each) ?? each)),
+      addresses: requireFirstAddress(host.addresses.map((each) => canonicalAddress(each) ?? each)),
       mode: host.mode,
       dataDirectory: host.dataDirectory,
       ports: host.ports,
@@ -216,25 +222,25 @@ function resolve(text: InventoryText, lost: readonly string[], isKept: boolean):
     recovery: {
       ...asked,
       revisionBump: bump === 'none' ? null : bump,
-      // Keep the reason for the recovery host only if plan.json will have it, so that the inventory can be
-      // reconstructed from plan.json.
+      // Keep `because`, the reason for choosing the recovery host, only if plan.json will store it. The inventory must
+      // be reconstructible from plan.json.
       ...(because === null || because === namedBecause || asked.host === null ? {} : { because }),
     },
   };
 }
 
-function firstAndRest(addresses: readonly string[]): Host['addresses'] {
+function requireFirstAddress(addresses: readonly string[]): Host['addresses'] {
   const [first, ...rest] = addresses;
   if (first === undefined) throw new Error('parse: the schema accepted a host without an address');
   return [first, ...rest];
 }
 
-function toDraft({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
+function toRuleInput({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
   return { hosts: hosts.map((host, index) => ({ ...host, index })), ...settings, lost };
 }
 
-/** Collects the individually valid fields, so that rules can run despite other errors. */
-function extractValidDraft(value: unknown, lost: readonly string[]): Draft {
+/** Collects the valid fields of an invalid inventory, so that the rules about several fields can still run. */
+function collectValidFields(value: unknown, lost: readonly string[]): Draft {
   const { hosts, orchestrator, swarm, systemd, before, recovery, api } = asRecord(value);
   const { snapshot } = asRecord(recovery);
   return {
@@ -256,7 +262,7 @@ function extractValidDraft(value: unknown, lost: readonly string[]): Draft {
   };
 }
 
-/** The valid fields of a value, by its shape; defaults for a missing value. */
+/** Returns those fields of an object that pass their own schema. If the object is missing, returns the defaults. */
 function pickValidFields<Shape extends Readonly<Record<string, z.ZodType>>>(
   shape: Shape,
   value: unknown,
@@ -273,25 +279,32 @@ function pickValidFields<Shape extends Readonly<Record<string, z.ZodType>>>(
 
 type Issue = z.core.$ZodIssue;
 
-/** Converts quoted numbers, which result from filling in placeholders. Returns true if any changed. */
+/**
+ * Converts quoted numbers such as "3000", which users leave when they fill in a placeholder. Returns true if any value
+ * was converted.
+ */
 function unquoteNumbers(root: unknown, issues: readonly Issue[]): boolean {
   let found = false;
   for (const issue of issues) {
     if (issue.code !== 'invalid_type' || !['int', 'number'].includes(issue.expected)) continue;
-    const path = plainPath(issue.path);
-    const { parent, value } = lookUp(root, path);
+    const path = convertZodPath(issue.path);
+    const { parent, value } = findValueAtPath(root, path);
     if (typeof value !== 'string' || !/^\d+$/u.test(value)) continue;
     found = Reflect.set(Object(parent), path.at(-1) ?? '', Number(value)) || found;
   }
   return found;
 }
 
-function describeIssue(issue: Issue, document: JsonDocument, file: string): readonly Diagnostic[] {
-  const path = plainPath(issue.path);
+function describeSchemaIssue(
+  issue: Issue,
+  document: JsonDocument,
+  file: string,
+): readonly Diagnostic[] {
+  const path = convertZodPath(issue.path);
   const label = formatPath(path);
   const report = (code: Code, words: Pick<Diagnostic, 'what' | 'why' | 'remedy'>) =>
     createDiagnostic(code, [file, document.locate(path)], words);
-  const { found, parent, value } = lookUp(document.value, path);
+  const { found, parent, value } = findValueAtPath(document.value, path);
   const key = path.at(-1);
   const how = getPlaceholderHint(value);
   if (how !== null) {
@@ -317,7 +330,7 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
     case 'unrecognized_keys':
       return issue.keys
         .slice(0, maxProblems)
-        .map((unknown) => unknownKey(issue, path, unknown, document, file));
+        .map((unknown) => describeUnknownKey(issue, path, unknown, document, file));
     case 'custom': {
       const code: unknown = issue.params?.code;
       if (typeof code !== 'string' || !isCode(code)) break;
@@ -333,7 +346,7 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
       }
       return [
         report(code, {
-          what: `${label} is ${show(value)}`,
+          what: `${label} is ${formatValueBriefly(value)}`,
           why: `It must be ${issue.message}.${describeUnusualCharacter(value)}`,
           remedy: malformedRemedies[code] ?? 'Correct the value.',
         }),
@@ -341,43 +354,56 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
     }
     case 'invalid_type':
       if (typeof value === 'number' && ['int', 'number'].includes(issue.expected)) {
-        return [report('INV012', outOfRange(label, value, 'a whole number'))];
+        return [report('INV012', describeOutOfRange(label, value, 'a whole number'))];
       }
       return [
-        report('INV006', wrongType(label, value, typeLabels[issue.expected] ?? issue.expected)),
+        report(
+          'INV006',
+          describeWrongType(label, value, typeLabels[issue.expected] ?? issue.expected),
+        ),
       ];
     case 'invalid_value': {
       const options = issue.values.map(String);
       if (typeof value !== 'string') {
-        return [report('INV006', wrongType(label, value, `one of ${quoted(options)}`))];
+        return [
+          report('INV006', describeWrongType(label, value, `one of ${formatQuotedList(options)}`)),
+        ];
       }
-      return [report('INV007', wrongChoice(label, value, options))];
+      return [report('INV007', describeWrongChoice(label, value, options))];
     }
     case 'invalid_union': {
       if ('options' in issue && Array.isArray(issue.options)) {
         const options = issue.options.map(String);
         if (typeof value === 'string')
-          return [report('INV007', wrongChoice(label, value, options))];
-        return [report('INV006', wrongType(label, value, `one of ${quoted(options)}`))];
+          return [report('INV007', describeWrongChoice(label, value, options))];
+        return [
+          report('INV006', describeWrongType(label, value, `one of ${formatQuotedList(options)}`)),
+        ];
       }
       const words = issue.errors.flatMap(listLiterals);
       if (typeof value === 'string' && words.length > 0) {
         const why = `It must be ${issue.message}.${describeUnusualCharacter(value)}`;
-        return [report('INV007', { ...wrongChoice(label, value, words), why })];
+        return [report('INV007', { ...describeWrongChoice(label, value, words), why })];
       }
-      // Report the errors of the union's branch that accepts the value's type, because the user meant that branch.
-      const meant = issue.errors.find((branch) => branch.every((inner) => isInside(inner, value)));
-      if (meant === undefined) return [report('INV006', wrongType(label, value, issue.message))];
+      // The value fits no branch of a zod union. The user probably meant the branch for the value's type, so report
+      // that branch's errors.
+      const meant = issue.errors.find((branch) =>
+        branch.every((inner) => matchesBranchType(inner, value)),
+      );
+      if (meant === undefined)
+        return [report('INV006', describeWrongType(label, value, issue.message))];
       return meant.flatMap((inner) =>
-        describeIssue({ ...inner, path: [...issue.path, ...inner.path] }, document, file),
+        describeSchemaIssue({ ...inner, path: [...issue.path, ...inner.path] }, document, file),
       );
     }
     case 'too_small':
     case 'too_big': {
       const limit =
         issue.code === 'too_small' ? `at least ${issue.minimum}` : `at most ${issue.maximum}`;
-      if (typeof value === 'number') return [report('INV012', outOfRange(label, value, limit))];
-      // zod also checks the length of a string that was given instead of a list. Its type has already been reported.
+      if (typeof value === 'number')
+        return [report('INV012', describeOutOfRange(label, value, limit))];
+      // If a string was given instead of a list, zod checks its length too. Skip that error, because the wrong type has
+      // already been reported.
       if (!Array.isArray(value)) return [];
       return [
         report('INV013', {
@@ -393,21 +419,21 @@ function describeIssue(issue: Issue, document: JsonDocument, file: string): read
   }
   return [
     report('INV006', {
-      what: `${label} is ${show(value)}`,
+      what: `${label} is ${formatValueBriefly(value)}`,
       why: 'The schema of the inventory does not allow this value.',
       remedy: 'Use a value that "plan schema" allows.',
     }),
   ];
 }
 
-function unknownKey(
+function describeUnknownKey(
   issue: Issue,
   path: Path,
   key: string,
   document: JsonDocument,
   file: string,
 ): Diagnostic {
-  // The message of the schema is the list of known keys.
+  // For an unknown key, our schema puts the list of known keys into the error message.
   const known = issue.message.split(' ');
   const close = findClosestMatch(key, known);
   const position = document.locateKey([...path, key]);
@@ -420,7 +446,7 @@ function unknownKey(
 
 function listKnownKeys(known: readonly string[]): string {
   const list = `Known keys here: ${known.join(', ')}.`;
-  // If `scheme` is the only known key, the scheme is plain HTTP, so the user probably meant to choose HTTPS.
+  // `scheme` is the only known key of an `api` with plain HTTP. An extra key there suggests that the user meant HTTPS.
   return known.join() === 'scheme' ? `${list} Certificates need "scheme": "https".` : list;
 }
 
@@ -431,40 +457,41 @@ function listLiterals(branch: readonly Issue[]): readonly string[] {
   );
 }
 
-function isInside(inner: Issue, value: unknown): boolean {
+/** Whether an error from one branch of a zod union shows that the value at least has that branch's type. */
+function matchesBranchType(inner: Issue, value: unknown): boolean {
   if (inner.path.length > 0) return true;
   if (inner.code === 'invalid_type') return typeof value === 'number' && inner.expected === 'int';
   return inner.code !== 'invalid_value';
 }
 
-function wrongType(label: string, value: unknown, wanted: string) {
+function describeWrongType(label: string, value: unknown, wanted: string) {
   return {
-    what: `${label || 'the inventory'} must be ${wanted}, not ${typeName(value)}`,
+    what: `${label || 'the inventory'} must be ${wanted}, not ${describeJsonType(value)}`,
     why: 'Values are not converted to another type.',
     remedy:
       label === ''
         ? `It begins with {"cluster": NAME, "hosts": [. ${initHint}`
-        : remedyForType(value, wanted),
+        : suggestTypeFix(value, wanted),
   };
 }
 
-function remedyForType(value: unknown, wanted: string): string {
+function suggestTypeFix(value: unknown, wanted: string): string {
   if (wanted === typeLabels.string && typeof value === 'number')
     return 'Put the value in double quotes.';
   if (wanted === typeLabels.array) return 'Put the value in square brackets.';
   return `Write ${wanted}.`;
 }
 
-function wrongChoice(label: string, value: string, options: readonly string[]) {
+function describeWrongChoice(label: string, value: string, options: readonly string[]) {
   const close = findClosestMatch(value, options);
   return {
-    what: `${label} is ${show(value)}`,
-    why: `It must be ${options.length > 1 ? 'one of ' : ''}${quoted(options)}.${describeUnusualCharacter(value)}`,
+    what: `${label} is ${formatValueBriefly(value)}`,
+    why: `It must be ${options.length > 1 ? 'one of ' : ''}${formatQuotedList(options)}.${describeUnusualCharacter(value)}`,
     remedy: close === null ? 'Use one of these values.' : `Did you mean "${close}"?`,
   };
 }
 
-function outOfRange(label: string, value: number, limit: string) {
+function describeOutOfRange(label: string, value: number, limit: string) {
   return {
     what: `${label} is ${value}`,
     why: `It must be ${limit}.`,
@@ -497,7 +524,7 @@ const missingRemedies: Readonly<Record<string, string>> = {
   scheme: 'Add "scheme": "http" or "https".',
 };
 
-function typeName(value: unknown): string {
+function describeJsonType(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'a list';
   if (typeof value === 'object') return 'an object';
@@ -505,7 +532,7 @@ function typeName(value: unknown): string {
   return typeof value === 'number' ? 'a number' : String(value);
 }
 
-function show(value: unknown): string {
+function formatValueBriefly(value: unknown): string {
   return truncate(JSON.stringify(value) ?? String(value), 60);
 }
 
@@ -515,7 +542,7 @@ function describeUnusualCharacter(value: unknown): string {
   return strange === null ? '' : ` It contains ${describeCharacter(strange)}.`;
 }
 
-function quoted(words: readonly string[]): string {
+function formatQuotedList(words: readonly string[]): string {
   return words.map((word) => `"${word}"`).join(', ');
 }
 
@@ -525,11 +552,11 @@ function formatPath(path: Path): string {
     .join('');
 }
 
-function plainPath(path: readonly PropertyKey[]): Path {
+function convertZodPath(path: readonly PropertyKey[]): Path {
   return path.map((step) => (typeof step === 'symbol' ? String(step) : step));
 }
 
-function lookUp(root: unknown, path: Path) {
+function findValueAtPath(root: unknown, path: Path) {
   let [found, parent, value]: [boolean, unknown, unknown] = [true, undefined, root];
   for (const step of path) {
     parent = value;

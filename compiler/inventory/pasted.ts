@@ -3,19 +3,19 @@
 import { asRecord, isObject } from '../io/json.ts';
 import { tidyDirectory, tidyPath } from './path.ts';
 
-/** Changes the parsed JSON in place. Values of the wrong type are left for the schema to report. */
+/** Tidies the paths and keys of a parsed inventory in place. Values of the wrong type are left for validation. */
 export function tidyPastedValues(inventory: unknown): void {
   const { hosts, swarm, systemd, api, recovery, before } = asRecord(inventory);
   const { tools, snapshot } = asRecord(recovery);
   for (const host of Array.isArray(hosts) ? hosts : [])
-    rewrite(host, ['dataDirectory'], tidyDirectory);
-  rewrite(tools, ['directory'], tidyDirectory);
-  rewrite(snapshot, ['path'], tidyPath);
-  rewrite(swarm, ['stackFile', 'dockerSocket'], tidyPath);
-  rewrite(systemd, ['configFile'], tidyPath);
-  rewrite(api, ['caCert', 'clientCert', 'clientKey'], tidyPath);
-  rewrite(before, ['files'], tidyPath);
-  rewrite(before, ['recipients'], tidyRecipient);
+    rewriteStrings(host, ['dataDirectory'], tidyDirectory);
+  rewriteStrings(tools, ['directory'], tidyDirectory);
+  rewriteStrings(snapshot, ['path'], tidyPath);
+  rewriteStrings(swarm, ['stackFile', 'dockerSocket'], tidyPath);
+  rewriteStrings(systemd, ['configFile'], tidyPath);
+  rewriteStrings(api, ['caCert', 'clientCert', 'clientKey'], tidyPath);
+  rewriteStrings(before, ['files'], tidyPath);
+  rewriteStrings(before, ['recipients'], tidyRecipient);
   // `plan init` lets the user decline any optional value with null, so treat a recipient of null as no recipient.
   if (isObject(before) && JSON.stringify(before.recipients) === '[null]') {
     Object.assign(before, { recipients: [] });
@@ -28,7 +28,11 @@ function tidyRecipient(text: string): string {
 }
 
 /** Rewrites the strings, or lists of strings, under these keys. */
-function rewrite(parent: unknown, keys: readonly string[], tidy: (text: string) => string): void {
+function rewriteStrings(
+  parent: unknown,
+  keys: readonly string[],
+  tidy: (text: string) => string,
+): void {
   if (!isObject(parent)) return;
   const tidyString = (value: unknown) => (typeof value === 'string' ? tidy(value) : value);
   for (const key of keys.filter((each) => Object.hasOwn(parent, each))) {

@@ -1,24 +1,24 @@
 // Validates and classifies paths on the hosts.
 
-// No control, format (bidirectional overrides), surrogate, ignorable or line-separator characters, and
-// of the spaces only the ordinary one: bash must get exactly what a reviewer sees in the script.
+// The characters that a path must not contain: invisible ones, and any space but the ordinary one. bash must get
+// exactly what a reviewer sees in the script.
 const invisible =
   '\\p{Cc}\\p{Cf}\\p{Cs}\\p{Zl}\\p{Zp}\\p{Default_Ignorable_Code_Point}' +
   '\\u00a0\\u1680\\u2000-\\u200a\\u202f\\u205f\\u2800\\u3000';
-const component = (but = '') => `(\\/(?!\\.{1,2}(\\/|$))[^\\/${but}${invisible}]+)`;
+const buildComponentPattern = (but = '') => `(\\/(?!\\.{1,2}(\\/|$))[^\\/${but}${invisible}]+)`;
 
-/** Any absolute path, one with at least two components, and one that is valid in PATH. */
-export const absolutePath = new RegExp(`^${component()}+$`, 'u');
-export const deepPath = new RegExp(`^${component()}{2,}$`, 'u');
-export const searchPath = new RegExp(`^${component(':')}+$`, 'u');
+/** Patterns for absolute paths. `deepPath` needs at least two components, and `searchPath` must have no colon. */
+export const absolutePath = new RegExp(`^${buildComponentPattern()}+$`, 'u');
+export const deepPath = new RegExp(`^${buildComponentPattern()}{2,}$`, 'u');
+export const searchPath = new RegExp(`^${buildComponentPattern(':')}+$`, 'u');
 
-/** Linux allows 4096 bytes with the NUL at the end. The rest is for the names that scripts append. */
+/** The longest configured path, in bytes. Linux allows 4096, and the scripts need room to append file names. */
 const longestPath = 3584;
 const longestComponent = 255;
 /** The longest path of a Unix socket: sun_path in unix(7) has 108 bytes, including the final NUL. */
 const longestSocket = 107;
 
-/** Whether a path fits into the limits of Linux, with the names that scripts append. */
+/** Whether a path stays within the length limits of Linux, even after the scripts have appended file names. */
 export function fitsPathLimits(path: string): boolean {
   return (
     Buffer.byteLength(path) <= longestPath &&
@@ -35,7 +35,7 @@ export function tidyPath(path: string): string {
   return path.startsWith('/') ? path.replace(/\/(?:\.?\/)+/gu, '/') : path;
 }
 
-/** Also removes the trailing slash that shell completion adds. */
+/** Tidies a directory's path like tidyPath, and removes the trailing slash that shell completion adds. */
 export function tidyDirectory(path: string): string {
   return tidyPath(path).replace(/^(\/.+?)\/\.?$/su, '$1');
 }
@@ -43,28 +43,28 @@ export function tidyDirectory(path: string): string {
 /** Virtual file systems. */
 const virtual = ['/dev', '/proc', '/sys'];
 
-/** System directories under which a data directory must not be, at any depth. */
+/** A data directory must not be anywhere inside these system directories. */
 const systemTrees = [
   ...virtual,
-  ...directories('/', 'bin boot etc lib lib32 lib64 run sbin'),
-  ...directories('/usr/', 'bin lib lib32 lib64 libexec sbin share src'),
-  ...directories('/var/', 'run lib/containerd lib/dpkg lib/systemd'),
+  ...listPathsUnder('/', 'bin boot etc lib lib32 lib64 run sbin'),
+  ...listPathsUnder('/usr/', 'bin lib lib32 lib64 libexec sbin share src'),
+  ...listPathsUnder('/var/', 'run lib/containerd lib/dpkg lib/systemd'),
 ];
 
 /** Directories that a data directory must not equal or contain. */
 const system = [
   ...systemTrees,
-  ...directories('/', 'home media mnt opt root srv tmp usr var'),
-  ...directories(
+  ...listPathsUnder('/', 'home media mnt opt root srv tmp usr var'),
+  ...listPathsUnder(
     '/',
     'etc/docker etc/ssl etc/systemd opt/containerd root/.ssh run/docker run/user',
   ),
-  ...directories('/usr/local', ' /bin /etc /lib /sbin /share'),
-  ...directories('/var/', 'backups cache lib local lock log mail opt spool tmp'),
-  ...directories('/var/lib/', 'docker docker/volumes'),
+  ...listPathsUnder('/usr/local', ' /bin /etc /lib /sbin /share'),
+  ...listPathsUnder('/var/', 'backups cache lib local lock log mail opt spool tmp'),
+  ...listPathsUnder('/var/lib/', 'docker docker/volumes'),
 ].sort();
 
-function directories(folder: string, names: string): readonly string[] {
+function listPathsUnder(folder: string, names: string): readonly string[] {
   return names.split(' ').map((name) => `${folder}${name}`);
 }
 
@@ -73,14 +73,14 @@ export function findSystemDirectoryWithin(path: string): string | null {
   return system.find((each) => isInside(each, path)) ?? null;
 }
 
-/** Returns a system directory that the path equals or contains, or a tree such as /etc that the path is inside. */
+/** Returns the system directory that rules out `path` as a data directory, or null if there is none. */
 export function findSystemDirectory(path: string): string | null {
   return (
     findSystemDirectoryWithin(path) ?? systemTrees.find((each) => isInside(path, each)) ?? null
   );
 }
 
-/** `/dev`, `/proc` or `/sys`, if the path is there. */
+/** Returns `/dev`, `/proc` or `/sys` if the path is inside that directory, and null otherwise. */
 export function findVirtualFilesystem(path: string): string | null {
   return virtual.find((each) => isInside(path, each)) ?? null;
 }

@@ -7,7 +7,7 @@ export function createPlaceholder(how: string): string {
   return mark + how;
 }
 
-/** Returns null if the value is not a placeholder. */
+/** Returns the hint that follows the `??` of a placeholder, or null if the value is not a placeholder. */
 export function getPlaceholderHint(value: unknown): string | null {
   if (typeof value !== 'string' || !value.startsWith(mark.trim())) return null;
   return value.slice(mark.trim().length).trim();

@@ -31,7 +31,7 @@ function hasValidChecksum(key: string): boolean {
   return checksum === 1;
 }
 
-/** SSH keys have no checksum, but their length-prefixed fields reveal a truncated paste. */
+/** Detects an SSH key that was cut off when pasted. SSH keys have no checksum, so this checks their length fields. */
 function isCompleteSshKey(line: string): boolean {
   const [type, encoded = ''] = line.split(' ');
   const blob = Buffer.from(encoded, 'base64');

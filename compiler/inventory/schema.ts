@@ -8,7 +8,7 @@ import { canonicalAddress, parseLegacyAddress } from './address.ts';
 import { absolutePath, deepPath, fitsPathLimits, fitsSocket, searchPath } from './path.ts';
 import { isAgeRecipient, recipientPattern } from './recipient.ts';
 
-/** A checked inventory: defaults filled, hosts in the order of compareHosts, deeply readonly. */
+/** A validated, read-only inventory. Defaults are filled in, and hosts are sorted with the servers first. */
 export type Inventory = Pick<
   Text,
   'cluster' | 'notes' | 'orchestrator' | 'swarm' | 'systemd' | 'api' | 'before'
@@ -17,7 +17,7 @@ export type Inventory = Pick<
   /** A `revisionBump` of null stands for "none" in the inventory file. */
   readonly recovery: Omit<Text['recovery'], 'revisionBump' | 'because'> & {
     readonly revisionBump: number | null;
-    /** Omitted when unset, to keep the digests of older inventories stable. */
+    /** Why the recovery host was chosen. Omitted when unset, so that the digests of older inventories stay the same. */
     readonly because?: string;
   };
 };
@@ -39,8 +39,8 @@ export const defaultDataDirectory = {
 } as const;
 
 /**
- * The defaults of the settings that parsing leaves out unless the inventory sets them. Filling them in would
- * change the digest of every inventory that was written before the setting existed.
+ * Defaults that the parser does not write into the inventory. Writing them would change the digest of every inventory
+ * that is older than the setting.
  */
 export const omittedDefaults = {
   recovery: { repairRows: true, acceptZoneLoss: [] as readonly string[] },
@@ -53,10 +53,10 @@ interface Field {
 }
 
 /**
- * A string field with its diagnostic code. `rule` completes the sentence "It must be ...". The pattern is only for
- * editors; validation uses `accepts`.
+ * Defines a string field. An invalid value gets the diagnostic `code`, in which the argument `rule` completes the
+ * sentence "It must be ...". Validation calls `accepts`, and editors get `pattern`.
  */
-function text(
+function defineStringField(
   code: Code,
   rule: string | ((value: string) => string),
   pattern: RegExp,
@@ -80,31 +80,40 @@ const pathSyntax =
   'an absolute path without empty, "." or ".." components, trailing slash or control characters';
 
 /** Describes whichever rule the path breaks: syntax or length. */
-function pathRule(pattern: RegExp, words = pathSyntax): (value: string) => string {
+function describePathRule(pattern: RegExp, words = pathSyntax): (value: string) => string {
   return (value) =>
     pattern.test(value)
       ? 'a path of at most 1024 characters and 3584 bytes, with at most 255 bytes in each component'
       : words;
 }
 
-function isPath(pattern: RegExp): (value: string) => boolean {
+function createPathCheck(pattern: RegExp): (value: string) => boolean {
   return (value) => value.length <= 1024 && pattern.test(value) && fitsPathLimits(value);
 }
 
-function path(field: Field) {
-  return text('INV010', pathRule(absolutePath), absolutePath, field, isPath(absolutePath));
+function definePathField(field: Field) {
+  return defineStringField(
+    'INV010',
+    describePathRule(absolutePath),
+    absolutePath,
+    field,
+    createPathCheck(absolutePath),
+  );
 }
 
-function zoneName(field: Field) {
+function defineZoneField(field: Field) {
   const rule =
     '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen';
-  return text('INV017', rule, hostId, field);
+  return defineStringField('INV017', rule, hostId, field);
 }
 
 const addressRule =
   'the IPv4 address, IPv6 address without brackets and zone, or host name of one machine';
 
-/** Warns about octal and hexadecimal forms, which programs interpret differently. */
+/**
+ * Says what a valid address looks like. Adds a warning if the value is in octal, hexadecimal or short notation, which
+ * programs interpret differently.
+ */
 function describeAddressRule(value: string): string {
   const other = parseLegacyAddress(value);
   return other === null
@@ -112,8 +121,8 @@ function describeAddressRule(value: string): string {
     : `${addressRule}; this uses octal, hexadecimal or short notation, which some programs read as ${other}`;
 }
 
-/** An object without unknown keys; the error message is the list of known keys. */
-function strict<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
+/** Defines an object that rejects unknown keys. The error message for an unknown key is the list of known keys. */
+function defineStrictObject<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
   return z.strictObject(shape, {
     error: (issue) => {
       return issue.code === 'unrecognized_keys' ? Object.keys(shape).join(' ') : undefined;
@@ -121,8 +130,8 @@ function strict<Shape extends z.core.$ZodLooseShape>(shape: Shape) {
   });
 }
 
-/** The same field, or null if it is left out, with the same description for editors. */
-function orNull(field: ReturnType<typeof text>) {
+/** Makes a field optional, with null as its default. The field keeps its description for editors. */
+function makeOptional(field: ReturnType<typeof defineStringField>) {
   return field
     .nullable()
     .default(null)
@@ -136,7 +145,7 @@ interface Numbers {
   readonly unit: string;
 }
 
-function integer(description: string, { min, max, standard, unit }: Numbers) {
+function defineIntegerField(description: string, { min, max, standard, unit }: Numbers) {
   return z
     .int()
     .min(min)
@@ -145,14 +154,18 @@ function integer(description: string, { min, max, standard, unit }: Numbers) {
     .meta({ description, examples: [standard], 'x-unit': unit });
 }
 
-function port(service: string, standard: number) {
+function definePortField(service: string, standard: number) {
   const range = { min: 1, max: 65535 };
-  return integer(`TCP port for ${service}.`, { ...range, standard, unit: 'TCP port' });
+  return defineIntegerField(`TCP port for ${service}.`, { ...range, standard, unit: 'TCP port' });
 }
 
-function deadline(wait: string, standard: number) {
+function defineTimeoutField(wait: string, standard: number) {
   const range = { min: 1, max: 86400 };
-  return integer(`How long to wait for ${wait}.`, { ...range, standard, unit: 'seconds' });
+  return defineIntegerField(`How long to wait for ${wait}.`, {
+    ...range,
+    standard,
+    unit: 'seconds',
+  });
 }
 
 const notes = z
@@ -165,10 +178,10 @@ const notes = z
     examples: ['Power cut in room 2 on Monday; both disks are intact.'],
   });
 
-export const portsObject = strict({
-  api: port('the Control Plane API', 3000),
-  etcdClient: port('etcd client traffic', 2379),
-  etcdPeer: port('etcd peer traffic', 2380),
+export const portsObject = defineStrictObject({
+  api: definePortField('the Control Plane API', 3000),
+  etcdClient: definePortField('etcd client traffic', 2379),
+  etcdPeer: definePortField('etcd peer traffic', 2380),
 })
   .prefault({})
   .meta({
@@ -176,8 +189,8 @@ export const portsObject = strict({
     examples: [{ api: 3000, etcdClient: 2379, etcdPeer: 2380 }],
   });
 
-export const hostObject = strict({
-  id: text(
+export const hostObject = defineStrictObject({
+  id: defineStringField(
     'INV008',
     '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
     hostId,
@@ -188,7 +201,7 @@ export const hostObject = strict({
   ),
   addresses: z
     .array(
-      text(
+      defineStringField(
         'INV009',
         describeAddressRule,
         addressLetters,
@@ -209,19 +222,19 @@ export const hostObject = strict({
     description: 'etcd_mode of the host. Only server hosts count for quorum.',
     examples: ['server'],
   }),
-  dataDirectory: text(
+  dataDirectory: defineStringField(
     'INV010',
-    pathRule(deepPath, `${pathSyntax}, with at least two components`),
+    describePathRule(deepPath, `${pathSyntax}, with at least two components`),
     deepPath,
     {
       description: `Control Plane data directory, which contains etcd/ and certificates/. With systemd the default is ${defaultDataDirectory.systemd}.`,
       examples: ['/data/pgedge/control-plane'],
     },
-    isPath(deepPath),
+    createPathCheck(deepPath),
   ).default(defaultDataDirectory.swarm),
   ports: portsObject,
-  service: orNull(
-    text(
+  service: makeOptional(
+    defineStringField(
       'INV008',
       '1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit',
       new RegExp(`${swarmName.source}|${unitName.source}`, 'u'),
@@ -232,8 +245,8 @@ export const hostObject = strict({
       },
     ),
   ),
-  machineId: orNull(
-    text(
+  machineId: makeOptional(
+    defineStringField(
       'INV011',
       '32 lower-case hexadecimal digits, not all zero',
       hex32,
@@ -256,8 +269,8 @@ export const hostObject = strict({
         'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); retired (never comes back; formerly gone); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
       examples: ['returning'],
     }),
-  zone: orNull(
-    zoneName({
+  zone: makeOptional(
+    defineZoneField({
       description:
         'The rack, room or region whose hosts can fail together. "plan quorum" shows what its loss does, and --lost accepts its name. No script depends on it.',
       examples: ['frankfurt'],
@@ -269,21 +282,27 @@ export const hostObject = strict({
   examples: [{ id: 'host-1', addresses: ['10.0.0.1'], mode: 'server' }],
 });
 
-const certificate = (what: string, file: string) =>
-  path({ description: `Path of ${what} on every host.`, examples: [`/etc/pgedge/${file}`] });
+const defineCertificatePath = (what: string, file: string) =>
+  definePathField({
+    description: `Path of ${what} on every host.`,
+    examples: [`/etc/pgedge/${file}`],
+  });
 
 export const apiObject = z
   .discriminatedUnion('scheme', [
-    strict({
+    defineStrictObject({
       scheme: z.literal('http').meta({ description: 'http: plain HTTP.', examples: ['http'] }),
     }),
-    strict({
+    defineStrictObject({
       scheme: z
         .literal('https')
         .meta({ description: 'https: TLS with a client certificate.', examples: ['https'] }),
-      caCert: certificate('the CA certificate that signed the API server certificates', 'ca.crt'),
-      clientCert: certificate('the client certificate', 'client.crt'),
-      clientKey: certificate('the key of the client certificate', 'client.key'),
+      caCert: defineCertificatePath(
+        'the CA certificate that signed the API server certificates',
+        'ca.crt',
+      ),
+      clientCert: defineCertificatePath('the client certificate', 'client.crt'),
+      clientKey: defineCertificatePath('the key of the client certificate', 'client.key'),
     }),
   ])
   .prefault({ scheme: 'http' })
@@ -292,8 +311,8 @@ export const apiObject = z
     examples: [{ scheme: 'http' }],
   });
 
-export const swarmObject = strict({
-  stack: text(
+export const swarmObject = defineStrictObject({
+  stack: defineStringField(
     'INV008',
     '1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit',
     swarmName,
@@ -302,13 +321,13 @@ export const swarmObject = strict({
       examples: ['control-plane'],
     },
   ).default('control-plane'),
-  stackFile: orNull(
-    path({
+  stackFile: makeOptional(
+    definePathField({
       description: 'Path of the stack file on the recovery host. Needed to create a new Swarm.',
       examples: ['/root/control-plane.yaml'],
     }),
   ),
-  dockerSocket: text(
+  dockerSocket: defineStringField(
     'INV010',
     (value) =>
       fitsSocket(value) ? pathSyntax : 'the path of a socket, which has at most 107 bytes',
@@ -317,7 +336,7 @@ export const swarmObject = strict({
       description: 'Docker socket on every host. Scripts ignore DOCKER_HOST and Docker contexts.',
       examples: ['/var/run/docker.sock'],
     },
-    (value) => fitsSocket(value) && isPath(absolutePath)(value),
+    (value) => fitsSocket(value) && createPathCheck(absolutePath)(value),
   ).default('/var/run/docker.sock'),
 })
   .prefault({})
@@ -334,12 +353,12 @@ export const orchestratorField = z
     examples: ['systemd'],
   });
 
-export const systemdObject = strict({
-  unit: text('INV008', 'a systemd unit name that ends in .service', unitName, {
+export const systemdObject = defineStrictObject({
+  unit: defineStringField('INV008', 'a systemd unit name that ends in .service', unitName, {
     description: 'Unit that runs the Control Plane on every host.',
     examples: ['pgedge-control-plane.service'],
   }).default('pgedge-control-plane.service'),
-  configFile: path({
+  configFile: definePathField({
     description: 'Control Plane configuration file on every host.',
     examples: ['/etc/pgedge-control-plane/config.json'],
   }).default('/etc/pgedge-control-plane/config.json'),
@@ -350,13 +369,13 @@ export const systemdObject = strict({
     examples: [{ unit: 'pgedge-control-plane.service' }],
   });
 
-const accountName = (what: string, example: string) =>
-  text('INV008', 'a Linux account name or number', account, {
+const defineAccountField = (what: string, example: string) =>
+  defineStringField('INV008', 'a Linux account name or number', account, {
     description: `Owning ${what} of the restored etcd directory.`,
     examples: [example],
   });
 
-export const snapshotObject = strict({
+export const snapshotObject = defineStrictObject({
   source: z
     .enum(['freshest', 'salvage', 'saved', 'raw'])
     .default('freshest')
@@ -365,14 +384,14 @@ export const snapshotObject = strict({
         'salvage: the recovery host\'s own data; saved: a file from "etcdctl snapshot save"; raw: a copy of member/snap/db, which has no integrity hash; freshest: the host\'s data or the saved file, whichever has the higher revision.',
       examples: ['freshest'],
     }),
-  path: orNull(
-    path({
+  path: makeOptional(
+    definePathField({
       description: 'Path of the snapshot on the recovery host. Required for saved and raw.',
       examples: ['/var/backups/etcd snapshot.db'],
     }),
   ),
-  sha256: orNull(
-    text('INV011', '64 lower-case hexadecimal digits', hex64, {
+  sha256: makeOptional(
+    defineStringField('INV011', '64 lower-case hexadecimal digits', hex64, {
       description: 'Expected SHA-256 of the snapshot file. Scripts stop on a mismatch.',
       examples: ['9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08'],
     }),
@@ -384,9 +403,9 @@ export const snapshotObject = strict({
     examples: [{ source: 'saved', path: '/var/backups/etcd.db' }],
   });
 
-export const recoveryObject = strict({
-  host: orNull(
-    text(
+export const recoveryObject = defineStrictObject({
+  host: makeOptional(
+    defineStringField(
       'INV008',
       '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
       hostId,
@@ -430,7 +449,7 @@ export const recoveryObject = strict({
         'Whether phase 3 first starts the restored member on loopback ports to verify its membership.',
       examples: ['loopback'],
     }),
-  tokenWindow: integer(
+  tokenWindow: defineIntegerField(
     'How long the restored etcd rejects old auth tokens in phase 3, which makes surviving databases and client hosts reauthenticate. With 0 you must restart them yourself.',
     { min: 0, max: 600, standard: 12, unit: 'seconds' },
   ),
@@ -460,7 +479,7 @@ export const recoveryObject = strict({
       examples: [false],
     }),
   acceptZoneLoss: z
-    .array(zoneName({ description: 'A zone of this inventory.', examples: ['frankfurt'] }))
+    .array(defineZoneField({ description: 'A zone of this inventory.', examples: ['frankfurt'] }))
     .max(32)
     .optional()
     .meta({
@@ -473,9 +492,9 @@ export const recoveryObject = strict({
     .union(
       [
         z.literal('reference'),
-        strict({
-          user: accountName('user', 'root'),
-          group: accountName('group', 'root'),
+        defineStrictObject({
+          user: defineAccountField('user', 'root'),
+          group: defineAccountField('group', 'root'),
         }),
       ],
       { error: '"reference", or an object with user and group' },
@@ -485,17 +504,17 @@ export const recoveryObject = strict({
       description: 'Owner of the restored directory. "reference" keeps the previous owner.',
       examples: ['reference', { user: 'root', group: 'root' }],
     }),
-  deadlines: strict({
-    stop: deadline('the Control Plane to stop and free its ports and etcd files', 60),
-    swarm: deadline('a Swarm leader or a ready node', 120),
-    etcd: deadline('a temporary etcd to start', 60),
-    api: deadline('the Control Plane API', 180),
-    fresh: deadline(
+  deadlines: defineStrictObject({
+    stop: defineTimeoutField('the Control Plane to stop and free its ports and etcd files', 60),
+    swarm: defineTimeoutField('a Swarm leader or a ready node', 120),
+    etcd: defineTimeoutField('a temporary etcd to start', 60),
+    api: defineTimeoutField('the Control Plane API', 180),
+    fresh: defineTimeoutField(
       'a current status, a replica that is to be promoted, a pause in writes, or a database to pass verification',
       90,
     ),
-    task: deadline('a Control Plane task', 600),
-    join: deadline(
+    task: defineTimeoutField('a Control Plane task', 600),
+    join: defineTimeoutField(
       'a new member to become a voter, or a new Swarm manager to accept a change',
       600,
     ),
@@ -506,18 +525,18 @@ export const recoveryObject = strict({
       examples: [{ stop: 60, task: 600 }],
       'x-unit': 'seconds',
     }),
-  tools: strict({
-    directory: orNull(
-      text(
+  tools: defineStrictObject({
+    directory: makeOptional(
+      defineStringField(
         'INV010',
-        pathRule(searchPath, `${pathSyntax}, and without a colon`),
+        describePathRule(searchPath, `${pathSyntax}, and without a colon`),
         searchPath,
         {
           description:
             'Directory that contains etcd, etcdctl and etcdutl 3.6 on the hosts. By default the system PATH is searched.',
           examples: ['/opt/etcd-3.6'],
         },
-        isPath(searchPath),
+        createPathCheck(searchPath),
       ),
     ),
   })
@@ -530,10 +549,13 @@ export const recoveryObject = strict({
   .prefault({})
   .meta({ description: 'Recovery options.', examples: [{ host: 'host-1' }] });
 
-/** A backup destination. The pattern rejects a leading hyphen, which rsync or rclone would take for an option. */
-const target = (what: string, example: string) =>
-  orNull(
-    text(
+/**
+ * Defines a field for a backup destination. A leading hyphen is rejected, because rsync or rclone would read the
+ * destination as an option.
+ */
+const defineBackupTarget = (what: string, example: string) =>
+  makeOptional(
+    defineStringField(
       'INV010',
       'a path or HOST:PATH of letters, digits and . _ / : @ + ~ [ ] -, no hyphen or colon first',
       /^[A-Za-z0-9_./~[][A-Za-z0-9_./:@+~[\]-]{0,1023}$/u,
@@ -544,18 +566,18 @@ const target = (what: string, example: string) =>
 /** A valid age public key for the documentation. Its private key was discarded. */
 export const exampleRecipient = 'age14cvmqn97s68nd3j6k2fyg9sle96n7g366rg0cqpkt8jvq5u8v52q45stnf';
 
-export const beforeObject = strict({
+export const beforeObject = defineStrictObject({
   schedule: z
     .enum(['daily', 'hourly'])
     .default('daily')
     .meta({ description: 'How often the timer takes a backup.', examples: ['hourly'] }),
-  hour: integer("Hour of the daily backup, in the host's local time.", {
+  hour: defineIntegerField("Hour of the daily backup, in the host's local time.", {
     min: 0,
     max: 23,
     standard: 3,
     unit: 'hours',
   }),
-  keep: integer(
+  keep: defineIntegerField(
     'Days of backups to keep on each host, or hours if they are hourly. At least this number of backups stays, however old.',
     {
       min: 1,
@@ -564,22 +586,25 @@ export const beforeObject = strict({
       unit: 'days or hours',
     },
   ),
-  share: integer('Maximum share of the disk used by backups. The newest backup is always kept.', {
-    min: 1,
-    max: 50,
-    standard: 10,
-    unit: 'percent',
-  }),
-  rsync: target(
+  share: defineIntegerField(
+    'Maximum share of the disk used by backups. The newest backup is always kept.',
+    {
+      min: 1,
+      max: 50,
+      standard: 10,
+      unit: 'percent',
+    },
+  ),
+  rsync: defineBackupTarget(
     'rsync destination for off-host copies. Backups contain cluster secrets, so it needs recipients.',
     'backup@backup.example.com:acme/',
   ),
-  rclone: target(
+  rclone: defineBackupTarget(
     'rclone destination (REMOTE:PATH) for off-host copies. It needs recipients too.',
     's3:acme',
   ),
-  proxy: orNull(
-    text(
+  proxy: makeOptional(
+    defineStringField(
       'INV016',
       'an http, https or socks5 URL without credentials or a path',
       /^(https?|socks5):\/\/([A-Za-z0-9][A-Za-z0-9.-]{0,252}|\[[0-9A-Fa-f:.]{2,45}\])(:[0-9]{1,5})?\/?$/u,
@@ -591,7 +616,7 @@ export const beforeObject = strict({
   ),
   recipients: z
     .array(
-      text(
+      defineStringField(
         'INV015',
         'an age public key (age1...) with a valid checksum, or an ssh-ed25519 or ssh-rsa public key',
         recipientPattern,
@@ -617,7 +642,10 @@ export const beforeObject = strict({
     }),
   files: z
     .array(
-      path({ description: 'A file on the server hosts.', examples: ['/root/control-plane.env'] }),
+      definePathField({
+        description: 'A file on the server hosts.',
+        examples: ['/root/control-plane.env'],
+      }),
     )
     .max(64)
     .default([])
@@ -632,7 +660,7 @@ export const beforeObject = strict({
     examples: [{ schedule: 'hourly', keep: 72 }],
   });
 
-export const inventoryObject = strict({
+export const inventoryObject = defineStrictObject({
   $schema: z
     .string()
     .optional()
@@ -640,7 +668,7 @@ export const inventoryObject = strict({
       description: 'Location of the JSON Schema, for editors. Ignored by plan.',
       examples: ['./inventory.schema.json'],
     }),
-  cluster: text(
+  cluster: defineStringField(
     'INV008',
     '1 to 40 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
     name,
@@ -669,23 +697,23 @@ export const inventoryObject = strict({
   description: 'Input of "plan compile", which writes a recovery bundle.',
 });
 
-/** A host as zod returns it: with defaults, service possibly null. */
+/** A host from the inventory file, with the schema's defaults filled in. `service` may still be null. */
 export type HostText = z.output<typeof hostObject>;
 
-/** An inventory as zod returns it. */
+/** The inventory file's contents, with the schema's defaults filled in. */
 export type InventoryText = z.output<typeof inventoryObject>;
 
 /** The JSON Schema (draft 2020-12) of an inventory file. */
 export function inventorySchema(): Readonly<Record<string, unknown>> {
   return {
     ...z.toJSONSchema(inventoryObject, { io: 'input', target: 'draft-2020-12' }),
-    // For editors: without these, they mark comments as errors.
+    // Without these two settings, editors mark comments and trailing commas as errors.
     allowComments: true,
     allowTrailingCommas: true,
   };
 }
 
-/** The Swarm service of a host: as named in the text, or `<stack>_<id>`. */
+/** Returns the name of a host's Swarm service: the name in the inventory, or else `<stack>_<id>`. */
 export function serviceName(stack: string, host: Pick<HostText, 'id' | 'service'>): string {
   return host.service ?? `${stack}_${host.id}`;
 }

@@ -1,6 +1,5 @@
-// Handles the `??` placeholders that `plan init` has written for optional keys. An automated job fills in only the
-// placeholders of the release that it was written for, so an unanswered optional one must not make the inventory
-// invalid.
+// Ignores unanswered `??` placeholders that `plan init` has written for optional keys. A user's automation fills in
+// only the placeholders that it knows. If a later release adds an optional placeholder, the inventory must stay valid.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { asRecord } from '../io/json.ts';
@@ -14,7 +13,7 @@ const optionalQuestions = [
   ['before', 'recipients'],
 ] as const;
 
-/** Removes these placeholders from the parsed JSON, so that the defaults apply, and returns a note for each. */
+/** Removes the optional placeholders from the parsed JSON, so that defaults apply. Returns a diagnostic for each. */
 export function skipOptionalQuestions(document: JsonDocument, file: string): readonly Diagnostic[] {
   return optionalQuestions.flatMap(([section, key]) => {
     const parent = asRecord(asRecord(document.value)[section]);
@@ -33,8 +32,8 @@ export function skipOptionalQuestions(document: JsonDocument, file: string): rea
 }
 
 /**
- * With an off-host target, the placeholder for the encryption key must be answered. A backup contains the cluster's CA
- * key, so it may leave the host unencrypted only by the owner's explicit choice.
+ * Whether backups are copied off the host. If so, the user must answer the question about the encryption key. A backup
+ * contains the cluster's CA key, so sending it unencrypted must be an explicit choice.
  */
 function hasOffHostTarget({ rsync, rclone }: Readonly<Record<string, unknown>>): boolean {
   return [rsync, rclone].some(

@@ -1,4 +1,4 @@
-// Puts the dangers of a cluster's zones into words, for the diagnostics, the review and `plan diff` alike.
+// Describes the risks of how hosts are spread over zones. Diagnostics, the review and `plan diff` share these texts.
 
 import { quorumSize } from '../cluster/quorum.ts';
 import {
@@ -26,8 +26,8 @@ export interface ZoneRisk extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
 }
 
 /**
- * Lists the risks in the hosts' placement, or nothing if the inventory has no zones. For an `accepted` zone, the risk
- * of losing quorum is left out.
+ * Lists the risks of how the hosts are spread over zones. The argument `accepted` names zones whose loss is known to
+ * break quorum; that risk is not reported for them.
  */
 export function listZoneRisks(
   cluster: ZonedCluster,
@@ -105,9 +105,8 @@ function describePlacement({ from, to, newZones, counts }: Placement): string {
 }
 
 /**
- * Returns the zone that has every backup, or null if there is none. Every server keeps backups of its own, so this
- * needs a zone with all servers, and no copy on a host in another zone. `isCertain` is false if the zone of a backup
- * target is unknown.
+ * Returns the zone that holds every backup, or null if no single zone does. Every server keeps its own backups, so such
+ * a zone must contain all servers. `isCertain` is false if backups also go to a target whose zone is unknown.
  */
 export function findBackupZone({ hosts, before: { rsync, rclone } }: ZonedCluster) {
   const servers = hosts.filter(({ mode }) => mode === 'server');

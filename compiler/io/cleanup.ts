@@ -1,5 +1,5 @@
-// Cleans up when plan is stopped. A signal handler has to wait for the event loop, which a long computation blocks,
-// so signals are caught only while there is something to clean up. At all other times they end plan at once.
+// Cleans up when plan is stopped. Signals are caught only while there is something to clean up, and otherwise end plan
+// at once. A permanent handler would delay Ctrl-C, because it cannot run during a long computation.
 
 import { readFileSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -7,15 +7,17 @@ import { constants } from 'node:os';
 const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const pending = new Set<() => void>();
 
-// In reverse, so that a child process is killed before its directory is removed.
+// Clean up in reverse order, so that a child process is killed before its directory is removed.
 process.on('exit', () => {
   for (const cleanUp of [...pending].reverse()) cleanUp();
 });
 
-/** Runs `cleanUp` if plan exits, crashes or is stopped before the returned function is called. */
+/**
+ * Registers `cleanUp` to run if plan exits, crashes or is stopped. Returns a function that cancels the registration.
+ */
 export function cleanUpOnExit(cleanUp: () => void): () => void {
   if (pending.size === 0) {
-    for (const signal of signals) if (!isIgnored(signal)) process.on(signal, exitOnSignal);
+    for (const signal of signals) if (!isSignalIgnored(signal)) process.on(signal, exitOnSignal);
   }
   pending.add(cleanUp);
   return () => {
@@ -29,8 +31,8 @@ function exitOnSignal(signal: NodeJS.Signals): void {
   process.exit(128 + constants.signals[signal]);
 }
 
-/** Whether the parent ignores the signal, as nohup does. Only detectable on Linux. */
-function isIgnored(signal: NodeJS.Signals): boolean {
+/** Whether plan was started with this signal ignored, as under nohup. This can be detected only on Linux. */
+function isSignalIgnored(signal: NodeJS.Signals): boolean {
   try {
     const status = readFileSync('/proc/self/status', 'utf8');
     const mask = /^SigIgn:\s*([0-9a-f]+)$/mu.exec(status)?.[1] ?? '0';

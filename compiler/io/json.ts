@@ -4,7 +4,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Treats anything but an object as an empty one. */
+/** Returns the value if it is an object, and an empty object otherwise. */
 export function asRecord(value: unknown): Readonly<Record<string, unknown>> {
   return isObject(value) ? value : {};
 }

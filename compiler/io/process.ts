@@ -10,7 +10,7 @@ export interface ProcessResult {
   readonly status: number | null;
   /** The first non-blank line of stderr, or else of stdout. */
   readonly firstLine: string | null;
-  /** Why the tool did not run to completion, if it did not. */
+  /** Why the tool did not run to completion, such as a timeout. Null if the tool exited by itself. */
   readonly failure: string | null;
 }
 
@@ -25,7 +25,7 @@ export const shell = $({
   quiet: true,
 });
 
-/** The tool gets its own process group, so that its children are killed with it. */
+/** Runs a tool with a timeout. The tool gets its own process group, so that its children are killed with it. */
 export async function runProcess(
   command: string,
   args: readonly string[],
@@ -37,7 +37,7 @@ export async function runProcess(
     stdio: ['ignore', 'pipe', 'pipe'],
   })`${command} ${args}`;
   let failure: string | null = null;
-  // zx's own timeout needs ps(1) and is asynchronous, so it cannot run when plan exits.
+  // Kill the process group directly. zx's own timeout needs ps(1), and is asynchronous, so it cannot run as plan exits.
   const killGroup = (reason: string) => {
     failure ??= reason;
     try {

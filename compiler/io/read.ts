@@ -26,22 +26,22 @@ import {
 import { truncate } from '../text/characters.ts';
 
 interface InputKind {
-  /** In bytes. */
+  /** The maximum size of the input, in bytes. */
   readonly limit: number;
   /** Whether invalid text is repaired with replacement characters, instead of being rejected. */
   readonly mayBeDamaged: boolean;
 }
 
 const userInput: InputKind = { limit: 16 * 1024 * 1024, mayBeDamaged: false };
-/** Plans and other bundle files can be much larger than an inventory. */
+/** The limits for plan.json and other bundle files, which can be much larger than an inventory. */
 export const bundleInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: false };
 /**
- * The limit is enough for the log of eight years of hourly backups. Invalid text is accepted, because a log quotes
- * other programs, and a power cut can leave half a line.
+ * The limits for a host's log. The size is enough for eight years of hourly backups. Invalid UTF-8 is accepted, because
+ * a log quotes other programs, and a power cut can leave half a line.
  */
 export const logInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: true };
 
-/** How long to wait for a pipe that has no writer, and for one whose writer sends nothing. */
+/** How long to wait for a pipe: `nobody` if it has no writer, and `silent` if its writer sends nothing. */
 const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
 
 type Text = Result<{ text: string }>;
@@ -52,22 +52,22 @@ export function inputName(file: string): string {
   return file === '-' ? standardInput : file;
 }
 
-/** Reads a file, a pipe or `-`. */
+/** Reads text from a file or a pipe, or from standard input if `file` is `-`. */
 export async function readInputText(file: string, input = userInput): Promise<Text> {
   const { limit } = input;
   let descriptor: number | null = null;
   try {
     const isStandard = file === '-' || file === '/dev/stdin';
     const problem = findInputProblem(isStandard ? fstatSync(0) : statSync(file), limit);
-    if (problem !== null) return unreadable(file, problem);
+    if (problem !== null) return failAsUnreadable(file, problem);
     descriptor = isStandard ? 0 : openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
     const kind = fstatSync(descriptor);
     // Accessing process.stdin makes Node open the pipe or socket as non-blocking, so that a read can time out.
     if (isStandard && !kind.isFile()) process.stdin.pause();
     const read = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
-    return read.ok ? decodeText(file, read.bytes, input) : unreadable(file, read.reason);
+    return read.ok ? decodeText(file, read.bytes, input) : failAsUnreadable(file, read.reason);
   } catch (error) {
-    return unreadable(file, describeError(error));
+    return failAsUnreadable(file, describeError(error));
   } finally {
     if (descriptor !== null && descriptor > 0) closeSync(descriptor);
   }
@@ -83,19 +83,16 @@ export async function readInputTexts(
   return texts.length === files.length ? { ok: true, texts } : fail(...listFailures(inputs));
 }
 
-/** Reads a bundle file without normalization, because digests are computed from the text. */
+/** Reads a bundle file without changing its line endings, because digests are computed from the exact text. */
 export function readBundleText(file: string): Text {
   const read = readFileBytes(file, bundleInput.limit);
-  if (!read.ok) return unreadable(file, read.reason);
+  if (!read.ok) return failAsUnreadable(file, read.reason);
   return isUtf8(read.bytes)
     ? { ok: true, text: read.bytes.toString() }
-    : unreadable(file, 'it is not UTF-8');
+    : failAsUnreadable(file, 'it is not UTF-8');
 }
 
-/**
- * Reads a regular file. A single descriptor is checked and read, so the
- * file cannot be swapped in between.
- */
+/** Reads a regular file. The checks and the read use the same descriptor, so nobody can swap the file in between. */
 export function readFileBytes(
   file: string,
   limit: number,
@@ -106,7 +103,7 @@ export function readFileBytes(
     descriptor = openSync(file, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
     const found = fstatSync(descriptor);
     if (!found.isFile()) return failBecause('it is not a regular file');
-    if (found.size > limit) return failBecause(tooLarge(limit));
+    if (found.size > limit) return failBecause(describeSizeLimit(limit));
     return { ok: true, bytes: readFileSync(descriptor), mode: found.mode };
   } catch (error) {
     return failBecause(
@@ -123,15 +120,17 @@ function findInputProblem(kind: Stats, limit: number): string | null {
     return 'it is a terminal; specify a file or pipe the input';
   }
   if (kind.isCharacterDevice() || kind.isBlockDevice()) return 'it is a device';
-  if (kind.isFile() && kind.size > limit) return tooLarge(limit);
+  if (kind.isFile() && kind.size > limit) return describeSizeLimit(limit);
   return null;
 }
 
-function tooLarge(limit: number): string {
+function describeSizeLimit(limit: number): string {
   return `it is larger than ${limit / 1024 / 1024} MiB`;
 }
 
-/** Reads to the end of input. A named pipe looks empty until its writer connects. */
+/**
+ * Reads to the end of the input. An empty named pipe is retried for a while, as its writer may not have connected yet.
+ */
 async function readAll(
   descriptor: number,
   isNamed: boolean,
@@ -142,11 +141,11 @@ async function readAll(
   let size = 0;
   let last = performance.now();
   for (;;) {
-    const count = readSome(descriptor, buffer);
+    const count = readAvailableBytes(descriptor, buffer);
     if (count !== null && count > 0) {
       chunks.push(Buffer.from(buffer.subarray(0, count)));
       size += count;
-      if (size > limit) return failBecause(tooLarge(limit));
+      if (size > limit) return failBecause(describeSizeLimit(limit));
       last = performance.now();
       continue;
     }
@@ -160,8 +159,8 @@ async function readAll(
   }
 }
 
-/** How many bytes were read: 0 at the end, null if there are none yet. */
-function readSome(descriptor: number, buffer: Buffer): number | null {
+/** Returns the number of bytes read: 0 at the end of the input, or null if no data is available yet. */
+function readAvailableBytes(descriptor: number, buffer: Buffer): number | null {
   try {
     return readSync(descriptor, buffer);
   } catch (error) {
@@ -177,25 +176,25 @@ function decodeText(file: string, bytes: Buffer, { mayBeDamaged }: InputKind): T
   const undecodable = isUtf8(bytes) ? -1 : text.indexOf('\ufffd');
   if (undecodable < 0) return { ok: true, text };
   if (bytes.toString('hex', 0, 2) === '1f8b')
-    return unreadable(file, 'it is an archive; unpack it first');
+    return failAsUnreadable(file, 'it is an archive; unpack it first');
   if (mayBeDamaged) return { ok: true, text };
   const line = text.slice(0, undecodable).split('\n').length;
-  return unreadable(file, `line ${line} is not UTF-8; save the file as UTF-8`);
+  return failAsUnreadable(file, `line ${line} is not UTF-8; save the file as UTF-8`);
 }
 
-function unreadable(given: string, reason: string): Result<never> {
+function failAsUnreadable(given: string, reason: string): Result<never> {
   const file = inputName(given);
   return fail(
     createDiagnostic('BUN001', file, {
       what: `${truncate(file)} cannot be read: ${reason}`,
       why: 'The command needs this input.',
-      remedy: remedyFor(given),
+      remedy: suggestInputFile(given),
     }),
   );
 }
 
 /** If the user passed a bundle directory, suggest the files inside it. */
-function remedyFor(given: string): string {
+function suggestInputFile(given: string): string {
   const inside = ['inventory.json', 'plan.json']
     .map((name) => join(given, name))
     .filter((path) => existsSync(path));

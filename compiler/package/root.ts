@@ -1,6 +1,6 @@
 // Locates the directory that contains package.json and templates/.
 
-// The sources have this file in compiler/package/; the build merges it into a chunk directly under dist/.
+// In the sources, this file is two levels below the root. After a build, its code is in dist/, one level below.
 export const packageRoot = new URL(
   import.meta.url.endsWith('.ts') ? '../../' : '../',
   import.meta.url,

@@ -3,12 +3,14 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { packageRoot } from './root.ts';
 
-/** `git archive` puts the commit here (.gitattributes), as does a download of the sources. */
+/**
+ * `git archive` replaces this text with the commit hash (see .gitattributes), so a source download knows its commit.
+ */
 const archived = '$Format:%H$';
 
 /**
- * Returns the number of the release, such as `0.2.0`. A bundle carries only this, so that one release writes the
- * same bytes however it was installed.
+ * Returns the release number, such as `0.2.0`. Bundles record this number without the commit, so that every
+ * installation of a release writes identical bundles.
  */
 export function getRelease(): string {
   return JSON.parse(readFileSync(new URL('package.json', packageRoot), 'utf8')).version;

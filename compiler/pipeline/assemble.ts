@@ -15,7 +15,10 @@ import { formatLock } from '../review/lock.ts';
 import { createReadingList, type ReadingList } from '../review/reading-list.ts';
 import { type ToolFile, toolPath } from '../tools/tool.ts';
 
-/** `inventory` is null when only the plan is available. The tools are listed, but not emitted. */
+/**
+ * Yields the text files of a bundle. The argument `inventory` is null if only plan.json is available. Bundled tools
+ * such as etcd are listed in SHA256SUMS, but the caller has to add their binaries.
+ */
 export function* emitBundle(
   plan: Plan,
   inventory: string | null,
@@ -31,8 +34,11 @@ export function* emitBundle(
     yield file;
   }
   const lock = formatLock(plan, reading.kinds(), sums, templates);
-  yield document(lockName, lock);
-  yield document(manifestName, formatManifest([...sums, { path: lockName, sha256: sha256(lock) }]));
+  yield createTextFile(lockName, lock);
+  yield createTextFile(
+    manifestName,
+    formatManifest([...sums, { path: lockName, sha256: sha256(lock) }]),
+  );
 }
 
 function* emitFiles(
@@ -41,10 +47,13 @@ function* emitFiles(
   templates: Templates,
   reading: ReadingList,
 ): Generator<EmittedFile> {
-  yield document('plan.json', serializePlan(plan));
+  yield createTextFile('plan.json', serializePlan(plan));
   // Line endings are normalized, so that the bundle does not depend on the user's editor.
   if (inventory !== null)
-    yield document('inventory.json', inventory.replaceAll('\r\n', '\n').replace(/\n?$/u, '\n'));
+    yield createTextFile(
+      'inventory.json',
+      inventory.replaceAll('\r\n', '\n').replace(/\n?$/u, '\n'),
+    );
   const summaries = new Map<string, ScriptSummary>();
   for (const file of emitExecutables(plan, templates)) {
     if (file.path.endsWith('.sh')) reading.add(file.path, file.text);
@@ -53,12 +62,13 @@ function* emitFiles(
   }
   yield* emitManual(plan, templates);
   const runbook = buildRunbookView(plan, summaries);
-  yield document('README.md', emitReadme(plan, templates));
-  yield document('RUNBOOK.md', emitRunbook(runbook, templates));
-  yield document('RUNBOOK.html', emitRunbookHtml(runbook, templates));
+  yield createTextFile('README.md', emitReadme(plan, templates));
+  yield createTextFile('RUNBOOK.md', emitRunbook(runbook, templates));
+  yield createTextFile('RUNBOOK.html', emitRunbookHtml(runbook, templates));
   yield* emitReviewDocuments(plan, reading.kinds(), templates);
 }
 
+/** Yields the binaries of the bundled tools, followed by the bundle's other files. */
 export function* withTools(
   files: Iterable<EmittedFile>,
   tools: Iterable<ToolFile>,
@@ -71,6 +81,6 @@ export function serializePlan(plan: Plan): string {
   return `${JSON.stringify(plan, null, 2)}\n`;
 }
 
-function document(path: string, text: string): EmittedFile {
+function createTextFile(path: string, text: string): EmittedFile {
   return { path, mode: 0o644, text };
 }

@@ -14,11 +14,11 @@ import { type CompileRequest, type CompileResult, compileText } from './compile.
 export interface ChooseRequest extends CompileRequest {
   /** Ids of hosts whose data cannot be read. */
   readonly without: readonly string[];
-  /** Epoch seconds. */
+  /** The current time, in seconds since the epoch. */
   readonly now: number;
 }
 
-/** `bundle` is null if none was asked for, or none was made. */
+/** The result of `plan choose`. `bundle` is null unless --out was given and a bundle was compiled. */
 export type Choice = Report<{
   readonly comparison: Comparison;
   readonly bundle: CompileResult['result'];
@@ -35,8 +35,8 @@ export async function chooseFromEvidence(
   if (!inputs.ok) return reportCannotRun(inputs.diagnostics);
   const { texts } = inputs;
   const inventoryText = String(texts.at(-1));
-  // Ignore INV058 (unencrypted off-host backups), because choosing a host sends no backup anywhere. If a bundle is
-  // compiled afterwards, that step makes every check.
+  // Ignore INV058 (unencrypted off-host backups), because choosing a host sends no backup anywhere. Compiling a bundle
+  // afterwards still checks for that error.
   const parsed = parseInventory(inventoryText, file, request.lost, new Set(['INV058'] as const));
   if (!parsed.ok) {
     const sources = new Map([[file, inventoryText]]);
@@ -49,17 +49,18 @@ export async function chooseFromEvidence(
     now: request.now,
     program: loadTemplates().compare,
   });
-  const found = problems(comparison, evidence, parsed.inventory, file);
+  const found = listReportProblems(comparison, evidence, parsed.inventory, file);
   const named = parsed.inventory.recovery.host;
   const { host } = comparison;
   if (found.length > 0 || host === null) {
     return { exit: 1, diagnostics: found, result: { comparison, bundle: null } };
   }
-  const warnings = named === null || named === host ? [] : [overruled(file, named, host)];
+  const warnings =
+    named === null || named === host ? [] : [warnOfOverriddenHost(file, named, host)];
   if (request.destination === null) {
     return { exit: 0, diagnostics: warnings, result: { comparison, bundle: null } };
   }
-  const text = withChoice(inventoryText, comparison);
+  const text = writeChoiceIntoInventory(inventoryText, comparison);
   const compiled = await compileText(text, file, request, checks);
   return {
     ...compiled,
@@ -68,7 +69,7 @@ export async function chooseFromEvidence(
   };
 }
 
-function problems(
+function listReportProblems(
   comparison: Comparison,
   evidence: readonly EvidenceFile[],
   inventory: Inventory,
@@ -102,7 +103,7 @@ function problems(
   ];
 }
 
-function overruled(file: string, named: string, host: string): Diagnostic {
+function warnOfOverriddenHost(file: string, named: string, host: string): Diagnostic {
   return createDiagnostic('EVD003', file, {
     what: `recovery.host is ${named}, but the comparison recommends ${host}`,
     why: `Recovering on ${named} would lose any writes that only ${host} has.`,
@@ -110,8 +111,8 @@ function overruled(file: string, named: string, host: string): Diagnostic {
   });
 }
 
-/** Writes the choice into the inventory, preserving comments and formatting. */
-function withChoice(text: string, { host, because, snapshot }: Comparison): string {
+/** Writes the chosen recovery host and any backup into the inventory's text, preserving comments and formatting. */
+function writeChoiceIntoInventory(text: string, { host, because, snapshot }: Comparison): string {
   const values: readonly (readonly [readonly string[], unknown])[] = [
     [['recovery', 'host'], host],
     [['recovery', 'because'], because],

@@ -35,7 +35,7 @@ import { emitBundle, withTools } from './assemble.ts';
 
 export type CompileResult = Report<
   DeliveredBundle & {
-    /** One for each possible recovery host. */
+    /** A summary of the recovery for each possible recovery host. */
     readonly plans: readonly PlanSummary[];
     /** The tools in the bundle. `ran` is true if the tool was run on this machine to find its version. */
     readonly tools: readonly ToolSummary[];
@@ -59,7 +59,7 @@ export interface CompileRequest {
   readonly strict: boolean;
   /** Where to write the bundle. If null, it goes next to the inventory, in a directory named after the cluster. */
   readonly destination: Destination | null;
-  /** The directory of `--tools`. Null: the bundle has no tools. */
+  /** The directory given with `--tools`, or null if there is none. */
   readonly tools?: string | null;
 }
 
@@ -73,7 +73,10 @@ export async function compileFile(
   return compileText(input.text, inputName(file), request, checks);
 }
 
-/** Parses the inventory, plans, emits and delivers. `file` is the name used in diagnostics. */
+/**
+ * Compiles an inventory's text into a bundle, and writes or compares that bundle. `file` is the inventory's path, for
+ * diagnostics and for the default output directory.
+ */
 export async function compileText(
   text: string,
   file: string,
@@ -94,18 +97,20 @@ export async function compileText(
 
   const destination = request.destination ?? getDefaultDestination(file, parsed.inventory);
   const delivery = await deliverBundle(files, destination, checks);
-  const notes = isTimeForAdvice(plan, destination) ? checkOffHostCopy(parsed, file) : [];
-  const report = summarizeDelivery(delivery, plan, inspected.tools);
+  const notes = shouldPrintDesignAdvice(plan, destination) ? checkOffHostCopy(parsed, file) : [];
+  const report = summarizeWrittenBundle(delivery, plan, inspected.tools);
   return { ...report, diagnostics: [...warnings, ...notes, ...report.diagnostics], sources };
 }
 
-/** Returns the lost hosts. Without --lost, `--check` assumes those that the existing bundle was compiled for. */
+/**
+ * Returns the lost hosts. For --check without --lost, uses the lost hosts that the existing bundle was compiled for.
+ */
 function getLostHosts({ lost, destination }: CompileRequest): readonly string[] {
   if (lost.length > 0 || !destination?.compareOnly) return lost;
   return inferCompileOptions(destination.directory).lost;
 }
 
-/** Finds the tools to bundle. Without --tools, `--check` assumes those that the existing bundle lists. */
+/** Finds the tools to bundle. For --check without --tools, uses the tools that the existing bundle lists. */
 async function findTools(
   { tools = null, destination }: CompileRequest,
   checks: Checks,
@@ -127,7 +132,7 @@ function getDefaultDestination(file: string, { cluster }: Inventory): Destinatio
  * Whether to print advice on the cluster's design. It would distract during an incident, and a daily --check should
  * print nothing if all is well.
  */
-function isTimeForAdvice({ quorum }: Plan, { compareOnly }: Destination): boolean {
+function shouldPrintDesignAdvice({ quorum }: Plan, { compareOnly }: Destination): boolean {
   return !compareOnly && quorum.verdict !== 'lost';
 }
 
@@ -150,11 +155,14 @@ export async function emitFromPlan(
   const emitted = emitBundle(plan, inventory.text, loadTemplates());
   const files = withTools(emitted, toolFiles(inspected.tools));
   const delivery = await deliverBundle(files, destination, checks);
-  const report = summarizeDelivery(delivery, plan, inspected.tools);
-  return { ...report, diagnostics: [...checkWithheldCopies(plan, file), ...report.diagnostics] };
+  const report = summarizeWrittenBundle(delivery, plan, inspected.tools);
+  return {
+    ...report,
+    diagnostics: [...warnOfDisabledOffHostCopies(plan, file), ...report.diagnostics],
+  };
 }
 
-function checkWithheldCopies({ cluster }: Plan, file: string): readonly Diagnostic[] {
+function warnOfDisabledOffHostCopies({ cluster }: Plan, file: string): readonly Diagnostic[] {
   const { withheld } = selectBackupTargets(cluster.before);
   if (withheld === null) return [];
   return [
@@ -166,12 +174,16 @@ function checkWithheldCopies({ cluster }: Plan, file: string): readonly Diagnost
   ];
 }
 
-/** A file that cannot be read and one that is invalid end the command with different statuses. */
+/** The result of reading a file. A failure carries its own exit status: 2 if the file is unreadable, 1 if invalid. */
 type FileResult<Success> = Result<Success, { report: Report<never> }>;
 
 export async function readPlanFile(file: string): Promise<FileResult<{ plan: Plan }>> {
   const inside = findPlan(file);
-  if (inside !== null) return { ok: false, report: reportCannotRun([notAPlan(file, inside.file)]) };
+  if (inside !== null)
+    return {
+      ok: false,
+      report: reportCannotRun([describeDirectoryGivenAsPlan(file, inside.file)]),
+    };
   const input = await readInputText(file, bundleInput);
   if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
   // Imported lazily, because the plan's schema is slow to load, and compiling an inventory does not need it.
@@ -180,7 +192,7 @@ export async function readPlanFile(file: string): Promise<FileResult<{ plan: Pla
   return read.ok ? read : { ok: false, report: reportProblems(read.diagnostics) };
 }
 
-/** Reads the inventory next to a plan. The text is null if there is none. */
+/** Reads the inventory.json next to a plan.json. `text` is null if that file does not exist. */
 async function readInventoryOfPlan(
   plan: Plan,
   planFile: string,
@@ -191,18 +203,18 @@ async function readInventoryOfPlan(
   if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
   const { isCompiledFrom } = await import('../plan/source.ts');
   if (isCompiledFrom(plan, input.text, file)) return input;
-  return { ok: false, report: reportProblems([foreignInventory(file, planFile)]) };
+  return { ok: false, report: reportProblems([describeMismatchedInventory(file, planFile)]) };
 }
 
-function notAPlan(directory: string, plan: string): Diagnostic {
+function describeDirectoryGivenAsPlan(directory: string, plan: string): Diagnostic {
   return createDiagnostic('BUN001', directory, {
     what: `${directory} cannot be read: it is a directory`,
-    why: 'The command needs a plan.',
+    why: 'The command needs a plan.json file.',
     remedy: `Specify a file in it: ${plan}.`,
   });
 }
 
-function foreignInventory(file: string, plan: string): Diagnostic {
+function describeMismatchedInventory(file: string, plan: string): Diagnostic {
   return createDiagnostic('PLAN008', file, {
     what: `${plan} was not compiled from this inventory`,
     why: "The bundle's inventory would not match its scripts.",
@@ -210,7 +222,7 @@ function foreignInventory(file: string, plan: string): Diagnostic {
   });
 }
 
-function summarizeDelivery(
+function summarizeWrittenBundle(
   { result, ...report }: Report<DeliveredBundle>,
   plan: Plan,
   tools: readonly FoundTool[],

@@ -1,4 +1,4 @@
-// Inventory checks that need no plan: validity and quorum.
+// Implements `plan validate` and `plan quorum`, which check an inventory without compiling it.
 
 import { assessQuorum, chooseRecoveryHost, type Quorum } from '../cluster/quorum.ts';
 import { assessZones, listHostsWithoutZone, type ZoneLoss } from '../cluster/zones.ts';
@@ -27,7 +27,7 @@ export async function validateInventoryFile(
   strict: boolean,
 ): Promise<Report<Validity>> {
   const file = inputName(given);
-  return inspect(given, lost, strict, new Set(), ({ inventory, declared }) => {
+  return parseAndSummarizeInventory(given, lost, strict, new Set(), ({ inventory, declared }) => {
     const { servers, words } = assessQuorum({ hosts: declared });
     const clients = inventory.hosts.length - servers.length;
     return { file, cluster: inventory.cluster, servers: servers.length, clients, quorum: words };
@@ -37,7 +37,7 @@ export async function validateInventoryFile(
 interface WayBack {
   /** The servers that could lead the recovery. Empty unless quorum is lost. */
   readonly candidates: readonly string[];
-  /** What to do, or null unless quorum is lost. */
+  /** Advice on how to recover. Null if quorum is not lost. */
   readonly next: string | null;
 }
 
@@ -50,7 +50,7 @@ export interface QuorumReport extends Quorum, WayBack {
   readonly lostClients: readonly string[];
   /** What the loss of each zone would do, in addition to the hosts that are lost already. */
   readonly zones: readonly (ZoneLoss & WayBack)[];
-  /** Empty if no host has a zone. */
+  /** The hosts that lack a zone. Empty if the inventory does not use zones at all. */
   readonly withoutZone: readonly string[];
 }
 
@@ -66,7 +66,7 @@ export async function reportQuorum(
   file: string,
   lost: readonly string[],
 ): Promise<Report<QuorumReport>> {
-  return inspect(file, lost, false, recoveryOnlyCodes, ({ inventory }) => {
+  return parseAndSummarizeInventory(file, lost, false, recoveryOnlyCodes, ({ inventory }) => {
     const quorum = assessQuorum(inventory);
     const isLost = quorum.verdict === 'lost';
     const chosen = isLost ? chooseRecoveryHost(inventory)?.host : undefined;
@@ -75,20 +75,20 @@ export async function reportQuorum(
       ...quorum,
       spare: isLost ? null : quorum.alive.length - quorum.threshold,
       recoveryHost: host?.state === 'alive' || host?.state === 'replaced' ? host.id : null,
-      ...findWayBack(inventory, quorum),
+      ...suggestRecovery(inventory, quorum),
       lostClients: inventory.hosts
         .filter(({ mode, state }) => mode === 'client' && (state ?? 'alive') !== 'alive')
         .map(({ id }) => id),
       zones: assessZones(inventory.hosts).map((loss) => ({
         ...loss,
-        ...findWayBack(inventory, loss),
+        ...suggestRecovery(inventory, loss),
       })),
       withoutZone: listHostsWithoutZone(inventory.hosts),
     };
   });
 }
 
-function findWayBack(
+function suggestRecovery(
   { recovery }: Inventory,
   { verdict, alive }: Pick<Quorum, 'verdict' | 'alive'>,
 ): WayBack {
@@ -109,7 +109,7 @@ function findWayBack(
   };
 }
 
-async function inspect<Summary>(
+async function parseAndSummarizeInventory<Summary>(
   given: string,
   lost: readonly string[],
   strict: boolean,

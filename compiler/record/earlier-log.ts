@@ -1,5 +1,5 @@
-// Extracts the start, the facts and the end of each run from a log of 0.7.0 or earlier, which has no events. Its lines
-// are `TIME  SCRIPT  MESSAGE`.
+// Parses a log that plan 0.7.0 or earlier wrote, and extracts each script run. Such a log has no JSON events, only
+// lines of the form `TIME  SCRIPT  MESSAGE`.
 
 import { readEarlierLogNames } from '../earlier/names.ts';
 import { listFindings, type Message, readMessage } from './earlier-messages.ts';
@@ -18,7 +18,7 @@ interface LoggedRun {
 }
 
 export function parseEarlierLog(text: string): readonly Entry[] {
-  // One log can span several recoveries. A run that does not name its recovery belongs to that of the previous run.
+  // One log can span several recoveries. If a run does not name its recovery, assume the same one as the run before.
   let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
   const { runs, outside } = splitRuns(text);
   const entries = runs.flatMap((run, index) => {
@@ -54,7 +54,7 @@ function listEntries(
   const fenced = [...new Set([...fencedLists].flatMap(([, hosts = '']) => hosts.split(',')))].join(
     ' ',
   );
-  // plan/4 scripts wrote "Left out".
+  // Scripts of the old format plan/4 reported a loss as "Left out".
   const loss = collect(/^(?:Data loss|At risk|Left out): (.*)/u).join('; ');
   const failure =
     end === undefined
@@ -90,10 +90,10 @@ function listEntries(
   ];
 }
 
-/** Runs are tracked by script, because a backup may still be uploading when another script starts. */
+/** Splits the log into runs. Lines are assigned by script name, because a backup can overlap with another script. */
 function splitRuns(text: string) {
   const runs: LoggedRun[] = [];
-  /** What recover.sh itself has logged, between the runs. */
+  /** The messages of recover.sh itself, which belong to no run. */
   const outside: Message[] = [];
   const open = new Map<string, LoggedRun>();
   const lines = [...text.matchAll(logLine)];
@@ -124,7 +124,7 @@ function splitRuns(text: string) {
   return { runs, outside };
 }
 
-/** Reads the plan and incident from the first mention of plan-recovery/PLAN-N. */
+/** Identifies a recovery by the first mention of its directory, plan-recovery/PLAN-N. N is the incident's number. */
 function findRecovery(text: string) {
   const [, plan, incident] = /plan-recovery\/([a-z0-9-]+-[0-9a-f]{12})-(\d+)\b/u.exec(text) ?? [];
   return plan === undefined ? null : { plan, incident: Number(incident) };

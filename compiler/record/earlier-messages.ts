@@ -66,10 +66,7 @@ function readRemoval(
   return [{ kind: 'removal', database, targets }];
 }
 
-/**
- * Finds when the API came back. In every release, phase 4 logs its next step as soon as the API answers, so that line
- * has the time.
- */
+/** Finds when the API came back. Phase 4 logs its next step as soon as the API answers, so that step's time is used. */
 function findApiReturn(messages: readonly Message[]): readonly Timed[] {
   const steps = messages.filter(({ text }) => text.startsWith('== '));
   const waiting = steps.findIndex(({ text }) => /^== 4\.[12]\b.*\bAPI\b/u.test(text));
@@ -106,7 +103,9 @@ function describePlannedTables(earlier: readonly Message[], database: string): s
     : `Tables in its plan: ${tables.join(', ')}`;
 }
 
-/** Cuts the table of databases at the columns of its heading, because a status may contain a space. */
+/**
+ * Parses the logged table of database verdicts. Rows are cut at the heading's columns, as a status may have a space.
+ */
 function listDatabaseRows(messages: readonly Message[]): readonly Timed[] {
   return messages.flatMap(({ time, text: heading }, index) => {
     if (!/^DATABASE +STATUS /u.test(heading)) return [];

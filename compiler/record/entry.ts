@@ -1,10 +1,10 @@
-// The entries of a post-mortem: the start and end of each script's run, in the format of record.jsonl, and what
-// happened during the run, which only a log records.
+// The entries from which a post-mortem is built. The start and end of each script run have the format of the older
+// record.jsonl file. The events during a run come only from plan-recovery/log.
 
 import * as z from 'zod';
 import type { ValueOf } from '../cluster/hosts.ts';
 
-/** `run` pairs the start of a run with its end. */
+/** The fields that every entry has. The start and the end of one script run have the same `run` value. */
 const common = {
   /** ISO 8601 with the offset of the host, such as 2026-11-27T03:12:00+0100. */
   time: z.string().regex(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d[+-]\d{4}$/u),
@@ -20,7 +20,7 @@ const common = {
 const startEntry = z.strictObject({
   ...common,
   event: z.literal('start'),
-  /** Who started the script with sudo, or root. Missing in older logs, which have no JSON events. */
+  /** The user who started the script with sudo, or root. Missing in older logs, which have no JSON events. */
   user: z.string().optional(),
   sha256: z.string(),
   arguments: z.array(z.string()),
@@ -41,11 +41,11 @@ const endEntry = z.strictObject({
 
 export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry]);
 
-/** A `target` is DATABASE:NODE, or a whole database. */
+/** Something that happened during a script run. A `target` is a node (DATABASE:NODE) or a whole database. */
 export type Finding =
   | { readonly kind: 'api' | 'verified' }
   | { readonly kind: 'decisions'; readonly decisionByHost: Readonly<Record<string, string>> }
-  /** Only logs with JSON events name the `node`, and only they show that its promotion has begun. */
+  /** An instance was chosen for promotion. `node` is set once the promotion has begun, and is missing in older logs. */
   | {
       readonly kind: 'candidate';
       readonly instance: string;

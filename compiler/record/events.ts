@@ -1,12 +1,12 @@
-// The events that the scripts write to their log (templates/functions/01-base/events.sh), and what each means for the
-// post-mortem. Logs of every release must stay readable, so an event or a field may be added here, but never removed.
+// Defines the JSON events that the scripts log (see templates/functions/01-base/events.sh), and their meaning for the
+// post-mortem. Logs of every release must stay readable, so never remove an event or a field.
 
 import * as z from 'zod';
 import type { Finding } from './entry.ts';
 
 const text = z.string();
 const count = z.string().regex(/^\d+$/u).transform(Number);
-/** Bash separates the items of a list with spaces or commas. */
+/** A list in an event. The scripts write it as one string, separated by spaces or commas. */
 const list = z.string().transform((items) => items.split(/[ ,]/u).filter(Boolean));
 const event = <Kind extends string, Fields extends z.ZodRawShape>(kind: Kind, fields: Fields) =>
   z.object({ event: z.literal(kind), ...fields });
@@ -40,7 +40,7 @@ export const eventSchema = z.discriminatedUnion('event', [
 export type LogEvent = z.infer<typeof eventSchema>;
 
 /**
- * Returns what an event contributes to the post-mortem. Events that only describe the run itself contribute nothing.
+ * Converts a logged event into facts for the post-mortem. Events about the run itself, such as its start, yield none.
  */
 export function listFindings(event: LogEvent): readonly Finding[] {
   switch (event.event) {

@@ -1,5 +1,5 @@
-// Extracts the start, the facts and the end of each run from the events in plan-recovery/log. An event's line is
-// `TIME  NAME:  JSON`, where NAME is JOB@HOST or JOB:TARGET@HOST. The other lines are messages for people.
+// Extracts each script run from the JSON events in plan-recovery/log. An event's line is `TIME  NAME:  JSON`, where
+// NAME is SCRIPT@HOST or SCRIPT:TARGET@HOST. The other lines are messages for people.
 
 import { tryParseJson } from '../io/json.ts';
 import { parseEarlierLog } from './earlier-log.ts';
@@ -22,12 +22,12 @@ type Logged = LogEvent & {
 type Start = Extract<Logged, { event: 'start' }>;
 type Identity = Pick<Entry, 'plan' | 'incident' | 'run' | 'host' | 'script' | 'login'>;
 
-/** One log can have the runs of several releases, and of several recoveries. */
+/** Parses a host's log, which may cover several releases of plan and several recoveries. */
 export function parseLog(written: string): readonly Entry[] {
   const text = written.replace(tornLine, '\n');
   const earlier = parseEarlierLog(text);
   const { runs, outside } = splitRuns(readEvents(text));
-  // A run that does not name its recovery belongs to that of the previous run.
+  // If a run does not name its recovery, assume the same recovery as the run before.
   const [first] = [...earlier.slice(-1), ...runs.flatMap(([start]) => readRecovery(start) ?? [])];
   let recovery = { plan: first?.plan ?? '', incident: first?.incident ?? 1 };
   const entries = runs.flatMap(([start, ...events], index) => {
@@ -53,7 +53,7 @@ export function parseLog(written: string): readonly Entry[] {
   return [...earlier, ...entries, ...others];
 }
 
-/** Parses the log's JSON events. Skips one that a power cut has truncated, or that only a later release knows. */
+/** Parses the log's JSON events. Skips any event that is truncated, or that this release does not know. */
 function readEvents(text: string): readonly Logged[] {
   return [...text.matchAll(eventLine)].flatMap(
     ([, day, clock, script = '', machine = '', json = '']) => {
@@ -66,10 +66,12 @@ function readEvents(text: string): readonly Logged[] {
   );
 }
 
-/** Runs are tracked by script, because a backup may still be uploading when another script starts. */
+/**
+ * Groups the events into runs. Events are assigned by script name, because a backup can overlap with another script.
+ */
 function splitRuns(events: readonly Logged[]) {
   const runs: [Start, ...Logged[]][] = [];
-  /** What recover.sh itself has recorded, between the runs. */
+  /** The events of recover.sh itself, which belong to no run. */
   const outside: Logged[] = [];
   const open = new Map<string, Logged[]>();
   for (const event of events) {

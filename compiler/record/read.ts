@@ -1,4 +1,4 @@
-// Reads a host's log, or the record.jsonl that plan/3 scripts wrote.
+// Reads a host's log, or a record.jsonl, which the scripts of the old format plan/3 wrote instead.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { tryParseJson } from '../io/json.ts';
@@ -7,7 +7,7 @@ import { parseLog } from './log.ts';
 
 const useOriginal = "Use the unmodified plan-recovery/log from the host's data directory.";
 
-/** A truncated last line is only a warning, because a power cut can cause it. */
+/** Parses one host's log file. A truncated last line is only a warning, because a power cut can cause it. */
 export function readRecord(
   text: string,
   file: string,
@@ -21,14 +21,15 @@ export function readRecord(
     if (line === '') continue;
     const read = entrySchema.safeParse(tryParseJson(line));
     if (read.success) entries.push(read.data);
-    else diagnostics.push(unreadable(file, at + 1, at === lines.length - 1));
+    else diagnostics.push(describeInvalidLine(file, at + 1, at === lines.length - 1));
   }
   const isOnlyCutShort = diagnostics.length === 1 && diagnostics[0]?.code === 'RCD002';
-  if (entries.length === 0 && !isOnlyCutShort) return { entries, diagnostics: [notALog(file)] };
+  if (entries.length === 0 && !isOnlyCutShort)
+    return { entries, diagnostics: [describeNonLogFile(file)] };
   return { entries, diagnostics };
 }
 
-function notALog(file: string): Diagnostic {
+function describeNonLogFile(file: string): Diagnostic {
   return createDiagnostic('RCD001', [file, { line: 1, column: 1 }], {
     what: 'this file is not a log of the recovery scripts',
     why: 'None of its lines is a log entry.',
@@ -36,7 +37,7 @@ function notALog(file: string): Diagnostic {
   });
 }
 
-function unreadable(file: string, line: number, cut: boolean): Diagnostic {
+function describeInvalidLine(file: string, line: number, cut: boolean): Diagnostic {
   return createDiagnostic(cut ? 'RCD002' : 'RCD001', [file, { line, column: 1 }], {
     what: cut ? 'the last line is incomplete' : 'this line is not a valid log entry',
     why: cut

@@ -5,8 +5,8 @@ import { readEarlierName } from '../earlier/names.ts';
 /** One run with --apply. The result fields are null if it was interrupted. */
 export interface Run {
   /**
-   * The start time in UTC, as ISO 8601. For an interrupted run, it is the time of the first change, which comes after
-   * the preflight checks.
+   * The start time in UTC, as ISO 8601. For an interrupted run, only the time of its first change is known, so that
+   * time is used.
    */
   readonly began: string;
   readonly host: string;
@@ -16,7 +16,7 @@ export interface Run {
   readonly sha256: string | null;
   readonly arguments: readonly string[];
   readonly login: string | null;
-  /** Who started it with sudo, or root. Null in logs of 0.7.0 or earlier. */
+  /** The user who started the script with sudo, or root. Null in logs of plan 0.7.0 or earlier. */
   readonly user: string | null;
   /** The effects that the operator was shown and has confirmed. */
   readonly confirmed: readonly string[];
@@ -25,7 +25,7 @@ export interface Run {
   readonly step: string | null;
   readonly seconds: number | null;
   readonly changes: number | null;
-  /** Why it did not succeed, in words. Null if it did. */
+  /** Why the run failed, in words. Null if the run succeeded. */
   readonly failure: string | null;
 }
 
@@ -45,14 +45,14 @@ export function describeStatus(status: number | null): string {
   return status === 0 ? 'done' : (statusWords[status] ?? 'failed');
 }
 
-/** `detail` is the error that the script has logged, or the last step of one that never ended. */
+/** Describes why a run failed. `detail` is the logged error or, for an interrupted run, the last step that began. */
 export function describeFailure(status: number | null, detail: string | undefined): string | null {
   if (status === 0) return null;
   if (status !== null) return `${describeStatus(status)}${detail ? `: ${detail}` : ''}`;
-  return `interrupted${detail ? ` in the step "${detail}"` : ''}: the log has no end, so it was killed, lost power or is still running`;
+  return `interrupted${detail ? ` in the step "${detail}"` : ''}: the log shows no exit, so the script was killed, lost power or is still running`;
 }
 
-/** Returns the job and any host that it has acted on, such as `prepare` or `remove:host-2`. */
+/** Returns which kind of script ran, with any host that it acted on, such as `prepare` or `remove:host-2`. */
 export function getAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
   const earlier = readEarlierName(script, [host]);
   if (earlier === undefined) return script.replace(/@.*/u, '');

@@ -1,4 +1,4 @@
-// Condenses the runs and facts of each recovery into the summary with which a post-mortem begins.
+// Builds the summary at the top of a post-mortem, one for each recovery in the logs.
 
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
@@ -39,8 +39,8 @@ export interface Summary {
 }
 
 /**
- * Something that a log reports, with its time in UTC and the run that logged it. The decisions that recover.sh logs
- * belong to no run.
+ * A logged fact, with its time in UTC. `origin` is the script run that logged the fact. It is undefined for the
+ * decisions that recover.sh itself logs.
  */
 export type PlacedFact = Fact & { readonly origin: Run | undefined };
 
@@ -62,16 +62,16 @@ export function summarizeRecoveries(
       ...listDecisions(group, own),
       ...findQuorumReturn(group, own),
       ...listSplitBrains(own),
-      ...listDataChanges(own),
+      ...listPromotionsAndRepairs(own),
       ...listUnfinishedChanges(own),
-      ...listDrops(group, own),
+      ...listDroppedNodesAndDatabases(group, own),
       ...group
         .filter((run) => isRollback(run) && run.status === 0)
         .map((run) =>
           createMilestone('rollback', getEnd(run), 'The recovery was rolled back on this host'),
         ),
     ].sort((a, b) => compareText(a.time, b.time));
-    return { plan, incident, began, events, verdict: findVerdict(group, own) };
+    return { plan, incident, began, events, verdict: summarizeLastVerification(group, own) };
   });
 }
 
@@ -89,8 +89,8 @@ function createMilestone(
 }
 
 /**
- * Starts a new recovery at each run of phase 1, because the other scripts do not always log which recovery they belong
- * to.
+ * Groups the script runs by recovery. A run of phase 1 for another recovery starts a new group. Only phase 1 is used
+ * for this, because other scripts do not always log their recovery.
  */
 function splitRecoveries(runs: readonly Run[]): readonly (readonly [Run, ...Run[]])[] {
   const groups: [Run, ...Run[]][] = [];
@@ -104,7 +104,7 @@ function splitRecoveries(runs: readonly Run[]): readonly (readonly [Run, ...Run[
   return groups;
 }
 
-/** etcd runs inside the Control Plane, so quorum and the API come back together. */
+/** Finds when quorum came back. etcd runs inside the Control Plane, so this is also when the API came back. */
 function findQuorumReturn(
   runs: readonly Run[],
   facts: readonly PlacedFact[],
@@ -192,7 +192,7 @@ function listHostDecisions(
   });
 }
 
-function listDataChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
+function listPromotionsAndRepairs(facts: readonly PlacedFact[]): readonly Milestone[] {
   const hosts = new Map(
     facts.flatMap((fact) =>
       fact.kind === 'candidate' ? [[fact.instance, fact.instanceHost]] : [],
@@ -228,8 +228,8 @@ function listSplitBrains(facts: readonly PlacedFact[]): readonly Milestone[] {
 }
 
 /**
- * Lists the promotions and repairs that were begun, but whose end no log shows. Patroni promotes an instance, and
- * Postgres commits a repair, even if the script has died by then.
+ * Lists the promotions and repairs that began, but have no logged end. They may still have happened, because Patroni
+ * and Postgres carry on even if the script dies.
  */
 function listUnfinishedChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
   return facts.flatMap((fact) => {
@@ -251,10 +251,13 @@ function listUnfinishedChanges(facts: readonly PlacedFact[]): readonly Milestone
 }
 
 /**
- * Lists the dropped nodes and databases. The Control Plane finishes an update even if the script that sent it has died,
- * so a drop that was only begun is listed too.
+ * Lists the dropped nodes and databases, including drops that only began. The Control Plane finishes a drop even if the
+ * script that requested it dies.
  */
-function listDrops(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
+function listDroppedNodesAndDatabases(
+  runs: readonly Run[],
+  facts: readonly PlacedFact[],
+): readonly Milestone[] {
   const removals = facts.filter((fact) => fact.kind === 'removal');
   const logged = facts.filter((fact) => fact.kind === 'dropped');
   const targets = new Set([
@@ -271,8 +274,8 @@ function listDrops(runs: readonly Run[], facts: readonly PlacedFact[]): readonly
     const last = removals.filter((fact) => fact.targets.includes(target)).at(-1);
     if (last?.origin === undefined) return [];
     const { origin } = last;
-    // A retry of the same script normally finishes the drop. But if a later run has planned a different removal from
-    // this database, its success does not show that this drop has happened.
+    // A successful retry of the same script normally proves that the drop has happened. It proves nothing if a later
+    // run planned a different removal from this database.
     const isReplaced = removals
       .slice(removals.indexOf(last) + 1)
       .some(({ database }) => database === last.database);
@@ -287,7 +290,10 @@ function listDrops(runs: readonly Run[], facts: readonly PlacedFact[]): readonly
   });
 }
 
-function findVerdict(runs: readonly Run[], facts: readonly PlacedFact[]): Summary['verdict'] {
+function summarizeLastVerification(
+  runs: readonly Run[],
+  facts: readonly PlacedFact[],
+): Summary['verdict'] {
   const rows = facts.flatMap((fact) => {
     if (fact.kind !== 'database') return [];
     const { database, time, status, work } = fact;
@@ -299,8 +305,8 @@ function findVerdict(runs: readonly Run[], facts: readonly PlacedFact[]): Summar
     const text = 'These logs contain no verification of the cluster.';
     return { isVerified: false, text, databases };
   }
-  // A power cut can lose the last log lines of a run whose checks have all passed. Its `verified` event then counts as
-  // the end of the run.
+  // A power cut can lose the end of the log after all checks have passed. The `verified` event then counts as the end
+  // of the run.
   const passedBeforeCut = facts.find(
     ({ kind, origin }) => kind === 'verified' && origin === last && last.status === null,
   );

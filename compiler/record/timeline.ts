@@ -8,10 +8,10 @@ import { type Summary, summarizeRecoveries } from './summary.ts';
 
 export interface Timeline {
   readonly format: 'record/1';
-  /** One for each recovery in the logs. */
+  /** A summary of each recovery in the logs. */
   readonly summaries: readonly Summary[];
   readonly runs: readonly Run[];
-  /** Each statement of loss and each dropped node, with its host and the time it was first recorded. */
+  /** Each reported data loss and each dropped node, with the host and time at which it was first logged. */
   readonly losses: readonly Statement[];
   /** Each set of hosts that a person confirmed as stopped. */
   readonly confirmations: readonly Statement[];
@@ -24,27 +24,27 @@ interface Statement {
   readonly text: string;
 }
 
-/** The timeline of the entries, by time. The same entry in two files counts once. */
+/** Builds the timeline from the log entries of all hosts. An entry that appears in two files counts once. */
 export function buildTimeline(entries: readonly Entry[]): Timeline {
   const distinct = [...new Map(entries.map((each) => [JSON.stringify(each), each])).values()];
   const sorted = distinct
-    .map((entry) => ({ entry, time: utc(entry.time) }))
+    .map((entry) => ({ entry, time: convertToUtc(entry.time) }))
     .sort((a, b) => compareText(a.time, b.time));
   const ends = new Map<string, (typeof sorted)[number]>();
-  for (const each of sorted) if (each.entry.event === 'end') ends.set(keyOf(each.entry), each);
+  for (const each of sorted) if (each.entry.event === 'end') ends.set(getRunKey(each.entry), each);
   const facts = sorted.flatMap(({ entry, time }) =>
     entry.event === 'fact' ? { ...entry, time } : [],
   );
   const errors = new Map(
-    facts.flatMap((fact) => (fact.kind === 'failure' ? [[keyOf(fact), fact.text]] : [])),
+    facts.flatMap((fact) => (fact.kind === 'failure' ? [[getRunKey(fact), fact.text]] : [])),
   );
   const confirmed = Map.groupBy(
     facts.flatMap((fact) => (fact.kind === 'confirmed' ? fact : [])),
-    keyOf,
+    getRunKey,
   );
   const started = sorted.flatMap(({ entry, time }) => {
     if (entry.event !== 'start') return [];
-    const key = keyOf(entry);
+    const key = getRunKey(entry);
     const end = ends.get(key);
     const { host, plan, incident, script, sha256 } = entry;
     const ended = end?.entry.event === 'end' ? end.entry : null;
@@ -66,8 +66,8 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
   const runs = started.map(([, run]) => run);
   const origins = new Map(started);
   const summaries = summarizeRecoveries(
-    runs.filter((run) => !isRoutine(run)),
-    facts.map((fact) => ({ ...fact, origin: origins.get(keyOf(fact)) })),
+    runs.filter((run) => !isRoutineMaintenance(run)),
+    facts.map((fact) => ({ ...fact, origin: origins.get(getRunKey(fact)) })),
   );
   const drops = summaries
     .flatMap(({ events }) => events.filter(({ kind }) => kind === 'drop'))
@@ -80,15 +80,15 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
     format: 'record/1',
     summaries,
     runs,
-    losses: [...statements(sorted, read('loss')), ...drops].sort((a, b) =>
+    losses: [...listDistinctStatements(sorted, read('loss')), ...drops].sort((a, b) =>
       compareText(a.time, b.time),
     ),
-    confirmations: statements(sorted, read('fenced')),
+    confirmations: listDistinctStatements(sorted, read('fenced')),
   };
 }
 
 /** Keeps the first occurrence of each message. */
-function statements(
+function listDistinctStatements(
   sorted: readonly { readonly entry: Entry; readonly time: string }[],
   textOf: (entry: Entry) => string | null,
 ): readonly Statement[] {
@@ -111,16 +111,16 @@ function findStartTime(
   seconds: number | undefined,
 ): string {
   if (last === undefined || seconds === undefined) return first;
-  const counted = utc(new Date(Date.parse(last) - seconds * 1000).toISOString());
+  const counted = convertToUtc(new Date(Date.parse(last) - seconds * 1000).toISOString());
   return counted < first ? counted : first;
 }
 
-function keyOf({ host, plan, script, run }: Entry): string {
+function getRunKey({ host, plan, script, run }: Entry): string {
   return `${host} ${plan} ${script} ${run}`;
 }
 
-/** The time in UTC. The scripts write the offset without a colon, which Date does not read. */
-function utc(time: string): string {
+/** Converts a logged time to UTC. The scripts write an offset as +0100, but Date needs +01:00. */
+function convertToUtc(time: string): string {
   const date = new Date(time.replace(/([+-]\d\d)(\d\d)$/u, '$1:$2'));
   return date.toISOString().replace('.000Z', 'Z');
 }
@@ -130,7 +130,8 @@ function normalizeLogin(login: string): string | null {
 }
 
 /** Backups and rehearsals share the log, but are not part of an incident. */
-const isRoutine = (run: Run) => ['snapshot', 'rehearse', 'install-timer'].includes(getAction(run));
+const isRoutineMaintenance = (run: Run) =>
+  ['snapshot', 'rehearse', 'install-timer'].includes(getAction(run));
 
 export function formatTimeline({
   summaries,
@@ -138,7 +139,7 @@ export function formatTimeline({
   losses,
   confirmations,
 }: Timeline): string {
-  const runs = allRuns.filter((run) => !isRoutine(run));
+  const runs = allRuns.filter((run) => !isRoutineMaintenance(run));
   const omitted = allRuns.length - runs.length;
   const plans = [...new Set(runs.map(({ plan, incident }) => `${plan}, incident ${incident}`))];
   const first = runs[0]?.began;
@@ -164,22 +165,22 @@ export function formatTimeline({
     '| Started | Host | User | Script | Result | Seconds | Changes | Arguments |',
     '|---|---|---|---|---|---|---|---|',
     ...runs.map((run) =>
-      row([
+      formatTableRow([
         run.began,
         run.host,
         run.user ?? '-',
         run.script,
         formatResult(run),
-        number(run.seconds),
-        number(run.changes),
+        formatNumber(run.seconds),
+        formatNumber(run.changes),
         run.arguments.join(' '),
       ]),
     ),
-    ...section('Runs that did not succeed', runs.flatMap(describeFailedRun)),
-    ...section('Reported data loss', losses),
-    ...section('Hosts the operator confirmed as fenced', confirmations),
-    ...section('Effects that the operator confirmed', runs.flatMap(listConfirmed)),
-    ...digests(runs),
+    ...formatSection('Runs that did not succeed', runs.flatMap(describeFailedRun)),
+    ...formatSection('Reported data loss', losses),
+    ...formatSection('Hosts the operator confirmed as fenced', confirmations),
+    ...formatSection('Effects that the operator confirmed', runs.flatMap(listConfirmedEffects)),
+    ...formatScriptDigests(runs),
   ];
   return `${lines.join('\n')}\n`;
 }
@@ -195,17 +196,19 @@ function formatSummary({ plan, incident, began, events, verdict }: Summary, isOn
     .map(([, words]) => `no ${words}`);
   const missing = [...(hasQuorum ? [] : ['no return of quorum']), ...absent];
   return [
-    `## Summary${isOneOfMany ? ` of plan ${cell(plan)}, incident ${incident}` : ''}`,
+    `## Summary${isOneOfMany ? ` of plan ${escapeTableCell(plan)}, incident ${incident}` : ''}`,
     '',
     `- ${began}: The first script began`,
-    ...events.map(({ time, host, text }) => `- ${time} on ${cell(host)}: ${cell(text)}`),
+    ...events.map(
+      ({ time, host, text }) => `- ${time} on ${escapeTableCell(host)}: ${escapeTableCell(text)}`,
+    ),
     ...(missing.length === 0 ? [] : [`- These logs show ${missing.join(', ')}`]),
     '',
-    `**Verdict:** ${cell(verdict.text)}`,
+    `**Verdict:** ${escapeTableCell(verdict.text)}`,
     '',
     ...verdict.databases.map(({ database, time, status, work }) => {
       const left = work.length === 0 ? '' : `. Left to do: ${work.join('; ')}`;
-      return cell(`- Database ${database} at ${time}: ${status}${left}`);
+      return escapeTableCell(`- Database ${database} at ${time}: ${status}${left}`);
     }),
     ...(verdict.databases.length === 0 ? [] : ['']),
   ];
@@ -224,27 +227,28 @@ function describeFailedRun({
     : [{ time: ended ?? began, host, login, text: `${script} ${failure}` }];
 }
 
-function listConfirmed({ began, host, login, confirmed }: Run): readonly Statement[] {
+function listConfirmedEffects({ began, host, login, confirmed }: Run): readonly Statement[] {
   return confirmed.map((text) => ({ time: began, host, login, text }));
 }
 
-/** Only record.jsonl includes script digests. */
-function digests(runs: readonly Run[]): readonly string[] {
+/** Lists the SHA-256 of each script that ran. Only the older record.jsonl has these digests; a log does not. */
+function formatScriptDigests(runs: readonly Run[]): readonly string[] {
   const known = runs.filter(({ sha256 }) => sha256 !== '');
   if (known.length === 0) return [];
-  const lines = known.map(({ script, sha256 }) => `- ${cell(script)}: sha256 ${sha256}`);
+  const lines = known.map(({ script, sha256 }) => `- ${escapeTableCell(script)}: sha256 ${sha256}`);
   return ['', '## Script digests', '', ...new Set(lines)];
 }
 
-function section(title: string, all: readonly Statement[]): readonly string[] {
+function formatSection(title: string, all: readonly Statement[]): readonly string[] {
   if (all.length === 0) return [];
   const words = all.map(
     ({ time, host, login, text }) =>
-      `- ${time} on ${cell(host)}${login === null ? '' : ` (login UID ${login})`}: ${cell(text)}`,
+      `- ${time} on ${escapeTableCell(host)}${login === null ? '' : ` (login UID ${login})`}: ${escapeTableCell(text)}`,
   );
   return ['', `## ${title}`, '', ...words];
 }
 
+/** Counts the operator's sessions. Consecutive runs on the same host count as one session. */
 function countSessions(runs: readonly Run[]): number {
   return runs.filter(({ host }, at) => runs[at - 1]?.host !== host).length;
 }
@@ -255,15 +259,15 @@ function formatResult({ status, step }: Run): string {
   return `${words} (exit status ${status}${step ? ` in step ${step}` : ''})`;
 }
 
-function number(value: number | null): string {
+function formatNumber(value: number | null): string {
   return value === null ? '-' : String(value);
 }
 
-function row(cells: readonly string[]): string {
-  return `| ${cells.map(cell).join(' | ')} |`;
+function formatTableRow(cells: readonly string[]): string {
+  return `| ${cells.map(escapeTableCell).join(' | ')} |`;
 }
 
 /** Escapes text for a Markdown table cell. */
-function cell(text: string): string {
+function escapeTableCell(text: string): string {
   return text.replace(/[\\|`*_<>[\]]/gu, (sign) => `\\${sign}`).replace(/\p{Cc}/gu, ' ');
 }

@@ -51,17 +51,17 @@ const meant: readonly (readonly [RegExp, string])[] = [
 export function describeCharacter(character: string): string {
   const code = character.codePointAt(0) ?? 0;
   const number = `U+${code.toString(16).toUpperCase().padStart(4, '0')}`;
-  const name = names[code] ?? kindOf(character);
+  const name = names[code] ?? classifyCharacter(character);
   const article = /^[aeiou]/u.test(name) ? 'an' : 'a';
   const glyph = hidden.test(character) ? '' : ` ${character}`;
   return `${article} ${name}${glyph} (${number})`;
 }
 
-/** The ASCII text that was probably meant, or null. */
+/** Returns the ASCII text that a lookalike character, such as a typographic quote, probably stands for, or null. */
 export function toAsciiLookalike(character: string): string | null {
   const [, found] = meant.find(([pattern]) => pattern.test(character)) ?? [];
   if (found !== undefined) return found;
-  // Full-width and other compatibility forms.
+  // Unicode normalization maps full-width letters and similar variants to ASCII.
   const folded = character.normalize('NFKC');
   return folded !== character && /^[!-~]+$/u.test(folded) ? folded : null;
 }
@@ -71,13 +71,15 @@ export function findUnusualCharacter(text: string): string | null {
   return hidden.exec(text)?.[0] ?? /[^ -~]/u.exec(text)?.[0] ?? null;
 }
 
-// Everything without a glyph, and every space but the ordinary one.
+// Matches every invisible character, and every kind of space except the ordinary one.
 const hiddenSource =
   '(?! )[\\u2800\\p{Cc}\\p{Cf}\\p{Cs}\\p{Zs}\\p{Zl}\\p{Zp}\\p{Default_Ignorable_Code_Point}]';
 const hidden = new RegExp(hiddenSource, 'u');
 const everyHidden = new RegExp(hiddenSource, 'gu');
 
-/** Escapes invisible characters as `\u{a0}`, which also keeps control sequences from the terminal. */
+/**
+ * Replaces invisible characters with escapes such as `\u{a0}`. This also stops control sequences reaching a terminal.
+ */
 export function escapeInvisible(text: string): string {
   return text.replace(everyHidden, (character) => {
     return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
@@ -89,7 +91,7 @@ export function escapeControls(text: string): string {
   return text.replace(/\r\n?/gu, '\n').replace(/[^\P{Cc}\t\n]|\p{Cs}/gu, escapeInvisible);
 }
 
-function kindOf(character: string): string {
+function classifyCharacter(character: string): string {
   if (/\p{Zs}/u.test(character)) return 'non-ASCII space';
   if (/\p{Cc}/u.test(character)) return 'control character';
   if (/\p{Cs}/u.test(character)) return 'lone surrogate';

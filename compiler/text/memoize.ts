@@ -1,4 +1,5 @@
-// Caches a function of a string. The scripts in a bundle share most of their text.
+// Caches the results of a function that takes a string. This pays off because a bundle's scripts share most of their
+// text.
 
 export function memoize<T>(compute: (text: string) => T): (text: string) => T {
   const cache = new Map<string, T>();
@@ -11,7 +12,7 @@ export function memoize<T>(compute: (text: string) => T): (text: string) => T {
   };
 }
 
-/** Caches only the latest result, for texts that are too many to keep. */
+/** Caches only a function's latest result. Use this if keeping every result would take too much memory. */
 export function memoizeLast<T>(compute: (text: string) => T): (text: string) => T {
   let last: { readonly text: string; readonly result: T } | undefined;
   return (text) => {

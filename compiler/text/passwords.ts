@@ -1,6 +1,6 @@
 // Finds and hides passwords in URLs and in the destinations of backups.
 
-/** `://USER:PASSWORD@`. Digits before a slash are a port, and a bracket begins an IPv6 address. */
+/** Matches `://USER:PASSWORD@` in a URL, but not a port (`://HOST:80/`) or an IPv6 address in brackets. */
 const inUrl = /(:\/\/[^\s"/:@[]{0,256}:)(?!\d+\\?\/)[^\s"]{1,1024}@/gu;
 
 /**
@@ -9,12 +9,12 @@ const inUrl = /(:\/\/[^\s"/:@[]{0,256}:)(?!\d+\\?\/)[^\s"]{1,1024}@/gu;
 const beforeHost = /^([^/:@[]+:)[^/]+@(?=[^/:@]+:)/u;
 
 /**
- * Matches `USER:PASSWORD@HOST`, with anything after it. Use it only for rsync, because for rclone this form is a remote
- * and a path, as in `drive:me@example.com`.
+ * Matches `USER:PASSWORD@HOST` and whatever follows. Use it only for rsync. For rclone, the same form is a harmless
+ * remote and path, as in `drive:me@example.com`.
  */
 const beforeRsyncHost = /^([^/:@[]+:)(?![/~:]).+@/u;
 
-/** A parameter of an rclone connection string, such as `:s3,secret_access_key=KEY:bucket`. */
+/** Matches a secret parameter in an rclone connection string, such as `:s3,secret_access_key=KEY:bucket`. */
 const inParameter = /(,\s*\w*(?:pass|secret|key|token)\w*=).+/iu;
 
 /** Hides the password of every URL in a text. */

@@ -46,17 +46,17 @@ export function readElf(bytes: Buffer): Result<Elf, Reason> {
   const architecture = machines.get(machine);
   if (architecture === undefined)
     return failBecause(`it is for an unsupported architecture (ELF machine ${machine})`);
-  const segments = segmentsOf(bytes);
+  const segments = readSegments(bytes);
   if (segments === null) return failBecause('it is truncated or corrupt');
   const loader = segments
     .filter(({ type }) => type === interpreter)
-    .map(({ offset, size }) => textAt(bytes, offset, size));
-  const libraries = librariesOf(bytes, segments);
+    .map(({ offset, size }) => readCString(bytes, offset, size));
+  const libraries = readNeededLibraries(bytes, segments);
   if (libraries === null) return failBecause('it is truncated or corrupt');
   return { ok: true, architecture, needed: [...loader, ...libraries] };
 }
 
-function segmentsOf(bytes: Buffer): readonly Segment[] | null {
+function readSegments(bytes: Buffer): readonly Segment[] | null {
   const start = Number(bytes.readBigUInt64LE(32));
   const length = bytes.readUInt16LE(54);
   const count = bytes.readUInt16LE(56);
@@ -77,8 +77,11 @@ function segmentsOf(bytes: Buffer): readonly Segment[] | null {
   return inside ? segments : null;
 }
 
-/** DT_NEEDED of the dynamic segment; null if it points outside of the file. */
-function librariesOf(bytes: Buffer, segments: readonly Segment[]): readonly string[] | null {
+/** Returns the shared libraries that the binary needs (DT_NEEDED), or null if their list points outside the file. */
+function readNeededLibraries(
+  bytes: Buffer,
+  segments: readonly Segment[],
+): readonly string[] | null {
   const table = segments.find(({ type }) => type === dynamic);
   if (table === undefined) return [];
   const names: number[] = [];
@@ -90,17 +93,17 @@ function librariesOf(bytes: Buffer, segments: readonly Segment[]): readonly stri
     const value = Number(bytes.readBigUInt64LE(at + 8));
     if (tag === 0) break;
     if (tag === neededTag) names.push(value);
-    if (tag === stringTable) strings = offsetOf(value, segments);
+    if (tag === stringTable) strings = toFileOffset(value, segments);
   }
   if (names.length === 0) return [];
   if (strings === null) return null;
   const from = strings;
   if (names.some((name) => from + name >= bytes.length)) return null;
-  return names.map((name) => textAt(bytes, from + name, 255));
+  return names.map((name) => readCString(bytes, from + name, 255));
 }
 
 /** Converts a virtual address to a file offset. */
-function offsetOf(address: number, segments: readonly Segment[]): number | null {
+function toFileOffset(address: number, segments: readonly Segment[]): number | null {
   const segment = segments.find(
     (each) =>
       each.type === loadable && address >= each.address && address < each.address + each.size,
@@ -109,7 +112,7 @@ function offsetOf(address: number, segments: readonly Segment[]): number | null 
 }
 
 /** Reads a bounded C string, replacing unprintable bytes with `?`. */
-function textAt(bytes: Buffer, at: number, most: number): string {
+function readCString(bytes: Buffer, at: number, most: number): string {
   const part = bytes.subarray(at, Math.min(at + Math.min(most, 255), bytes.length));
   const end = part.indexOf(0);
   return part

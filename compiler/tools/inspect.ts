@@ -19,32 +19,34 @@ import { describeSupportedVersions, detectVersion, isSupportedVersion } from './
 
 export interface FoundTool extends BundledTool {
   readonly file: string;
-  /** Whether it was run to find its version. */
+  /** Whether the tool was run to find its version. If not, the version was read from the binary. */
   readonly ran: boolean;
 }
 
 /** The tools that go into a bundle, and any warnings. */
 export type Inspected = Result<{ tools: readonly FoundTool[]; diagnostics: readonly Diagnostic[] }>;
 
-/** An etcd binary is about 30 MB. */
+/** The largest accepted tool. For comparison, an etcd binary is about 30 MB. */
 const maxToolBytes = 256 * 1024 * 1024;
 /** Search limits, in case the wrong directory was given. */
 const maxDepth = 4;
 const maxEntries = 10_000;
 
-/** Also matches the names of jq's release files, such as `jq-linux-amd64` and `jq-linux64`. */
+/** Matches a tool's file name, including the names of jq's releases, such as `jq-linux-amd64` and `jq-linux64`. */
 const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
 export async function inspectTools(directory: string): Promise<Inspected> {
-  const listed = findCandidates(directory);
+  const listed = findToolFiles(directory);
   if (!listed.ok) return listed;
-  const results = await Promise.all(listed.candidates.map(({ path, name }) => inspect(path, name)));
+  const results = await Promise.all(
+    listed.candidates.map(({ path, name }) => inspectBinary(path, name)),
+  );
   const found = results.flatMap((each) => (each.ok ? [each.tool] : []));
   const diagnostics = [
     ...results.flatMap((each) => each.diagnostics),
     ...checkDuplicates(found),
-    ...(results.every(({ ok }) => ok) ? checkComplete(directory, found) : []),
+    ...(results.every(({ ok }) => ok) ? checkEtcdToolsComplete(directory, found) : []),
   ];
   if (hasErrors(diagnostics)) return fail(...diagnostics);
   const tools = new Map(found.map((tool) => [toolPath(tool), tool]));
@@ -52,6 +54,7 @@ export async function inspectTools(directory: string): Promise<Inspected> {
   return { ok: true, tools: sorted, diagnostics };
 }
 
+/** Keeps only those fields of each tool that plan.json records. */
 export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
   return tools.map(({ name, architecture, version, sha256 }) => ({
     name,
@@ -61,7 +64,7 @@ export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
   }));
 }
 
-/** Reads the binaries. Throws if one changed after inspection. */
+/** Reads each tool's binary for the bundle. Throws if a binary has changed since it was inspected. */
 export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   for (const tool of tools) {
     const read = readFileBytes(tool.file, maxToolBytes);
@@ -73,7 +76,10 @@ export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   }
 }
 
-/** Finds and verifies a plan's tools next to plan.json, or one level up, where earlier releases could have them. */
+/**
+ * Finds the tools that a plan.json lists, and verifies their checksums. They are in tools/ next to plan.json or, in a
+ * bundle of an earlier release, one level up.
+ */
 export function findPlannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
   const results = tools.map((tool): Result<{ tool: FoundTool }> => {
     const path = toolPath(tool);
@@ -83,9 +89,17 @@ export function findPlannedTools(folder: string, tools: readonly BundledTool[]):
       if (!read.ok) continue;
       if (sha256(read.bytes) === tool.sha256)
         return { ok: true, tool: { ...tool, file, ran: false } };
-      return fail(problem('TOOL009', file, `the plan expects sha256:${tool.sha256} for ${path}`));
+      return fail(
+        createToolDiagnostic('TOOL009', file, `the plan expects sha256:${tool.sha256} for ${path}`),
+      );
     }
-    return fail(problem('TOOL009', places[0] ?? path, `${path} is listed in the plan but missing`));
+    return fail(
+      createToolDiagnostic(
+        'TOOL009',
+        places[0] ?? path,
+        `${path} is listed in the plan but missing`,
+      ),
+    );
   });
   const failures = listFailures(results);
   if (failures.length > 0) return fail(...failures);
@@ -96,7 +110,7 @@ export function findPlannedTools(folder: string, tools: readonly BundledTool[]):
 type Candidate = { readonly path: string; readonly name: ToolName };
 
 /** Lists the files that are named like a tool. */
-function findCandidates(directory: string): Result<{ candidates: readonly Candidate[] }> {
+function findToolFiles(directory: string): Result<{ candidates: readonly Candidate[] }> {
   const found: Candidate[] = [];
   let entries = 0;
   const walk = (folder: string, depth: number): void => {
@@ -118,41 +132,53 @@ function findCandidates(directory: string): Result<{ candidates: readonly Candid
   } catch (error) {
     const because = error instanceof Error ? error.message : String(error);
     return fail(
-      problem('TOOL001', directory, `the tools in ${directory} cannot be read: ${because}`),
+      createToolDiagnostic(
+        'TOOL001',
+        directory,
+        `the tools in ${directory} cannot be read: ${because}`,
+      ),
     );
   }
   return { ok: true, candidates: found.sort((a, b) => (a.path < b.path ? -1 : 1)) };
 }
 
-async function inspect(
+async function inspectBinary(
   file: string,
   name: ToolName,
 ): Promise<Result<{ tool: FoundTool; diagnostics: readonly Diagnostic[] }>> {
   const read = readFileBytes(file, maxToolBytes);
   if (!read.ok) {
-    return fail(problem('TOOL003', file, `${name} cannot be used: ${read.reason}`));
+    return fail(createToolDiagnostic('TOOL003', file, `${name} cannot be used: ${read.reason}`));
   }
   const { bytes } = read;
   const elf = readElf(bytes);
   if (!elf.ok) {
-    return fail(problem('TOOL004', file, `${name} cannot be used: ${elf.reason}`));
+    return fail(createToolDiagnostic('TOOL004', file, `${name} cannot be used: ${elf.reason}`));
   }
   const { architecture, needed } = elf;
   const found = await detectVersion(name, architecture, bytes);
   if (!found.ok) {
     return fail(
-      problem('TOOL007', file, `cannot determine the version of ${name}: ${found.reason}`),
+      createToolDiagnostic(
+        'TOOL007',
+        file,
+        `cannot determine the version of ${name}: ${found.reason}`,
+      ),
     );
   }
   if (!isSupportedVersion(name, found.version)) {
     const wanted = describeSupportedVersions(name);
     const what = `${name} is ${found.version}, but ${wanted} is required`;
-    return fail(problem('TOOL006', file, what));
+    return fail(createToolDiagnostic('TOOL006', file, what));
   }
   const { version, ran } = found;
   const tool = { name, architecture, version, ran, sha256: sha256(bytes), file };
   const libraries = needed.join(', ');
-  const warning = problem('TOOL008', file, `${name} for ${architecture} needs ${libraries}`);
+  const warning = createToolDiagnostic(
+    'TOOL008',
+    file,
+    `${name} for ${architecture} needs ${libraries}`,
+  );
   return { ok: true, diagnostics: needed.length > 0 ? [warning] : [], tool };
 }
 
@@ -164,15 +190,24 @@ function checkDuplicates(found: readonly FoundTool[]): readonly Diagnostic[] {
     first.set(toolPath(tool), other);
     if (other.sha256 === tool.sha256) return [];
     const what = `found a second ${tool.name} for ${tool.architecture}, which differs from ${other.file}`;
-    return [problem('TOOL005', tool.file, what)];
+    return [createToolDiagnostic('TOOL005', tool.file, what)];
   });
 }
 
 /** Each architecture needs all three etcd tools. */
-function checkComplete(directory: string, found: readonly FoundTool[]): readonly Diagnostic[] {
+function checkEtcdToolsComplete(
+  directory: string,
+  found: readonly FoundTool[],
+): readonly Diagnostic[] {
   const present = [...new Set(found.map(({ architecture }) => architecture))];
   if (present.length === 0) {
-    return [problem('TOOL002', directory, `none of ${etcdTools.join(', ')} found in ${directory}`)];
+    return [
+      createToolDiagnostic(
+        'TOOL002',
+        directory,
+        `none of ${etcdTools.join(', ')} found in ${directory}`,
+      ),
+    ];
   }
   const has = (architecture: Architecture, name: ToolName) =>
     found.some((tool) => tool.architecture === architecture && tool.name === name);
@@ -180,11 +215,11 @@ function checkComplete(directory: string, found: readonly FoundTool[]): readonly
     const missing = etcdTools.filter((name) => !has(architecture, name));
     if (missing.length === 0) return [];
     const what = `for ${architecture}, ${missing.join(', ')} is missing in ${directory}`;
-    return [problem('TOOL002', directory, what)];
+    return [createToolDiagnostic('TOOL002', directory, what)];
   });
 }
 
-const problem = createDiagnosticFactory({
+const createToolDiagnostic = createDiagnosticFactory({
   TOOL001: ['The tools cannot be bundled.', 'Specify a readable directory.'],
   TOOL002: [
     'The scripts need all three etcd tools for each architecture.',

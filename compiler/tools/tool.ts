@@ -13,16 +13,18 @@ const architectures = ['amd64', 'arm64'] as const;
 export type Architecture = (typeof architectures)[number];
 
 const bundledTool = z.strictObject({
-  /** Plans up to plan/6 may list pgEdge ACE, which no script uses any more. */
+  /**
+   * A plan.json of format plan/6 or older may list pgEdge ACE, so `ace` is accepted, although no script uses it now.
+   */
   name: z.enum([...toolNames, 'ace']),
   architecture: z.enum(architectures),
-  /** Such as `3.6.8`. */
+  /** The tool's version, such as `3.6.8`. */
   version: line.regex(/^[0-9]+(\.[0-9]+)+$/u),
   sha256: line.regex(/^[0-9a-f]{64}$/u),
 });
 export type BundledTool = ValueOf<typeof bundledTool>;
 
-/** The tools of a plan, sorted by path, each once. */
+/** The list of tools in plan.json, sorted by path and without duplicates. */
 export const bundledTools = z
   .array(bundledTool)
   .min(1)

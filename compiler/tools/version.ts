@@ -10,7 +10,7 @@ import type { Architecture, ToolName } from './tool.ts';
 /** `ran` is false if the version was read from the binary. */
 type FoundVersion = Result<{ version: string; ran: boolean }, Reason>;
 
-/** A generous limit for printing a version. */
+/** How long a tool may take to print its version. */
 const timeoutMs = 10_000;
 
 const versionCommands: Readonly<
@@ -38,7 +38,7 @@ export async function detectVersion(
   bytes: Buffer,
 ): Promise<FoundVersion> {
   const here = { x64: 'amd64', arm64: 'arm64' }[process.arch as string];
-  if (process.platform === 'linux' && here === architecture) return run(name, bytes);
+  if (process.platform === 'linux' && here === architecture) return runVersionCommand(name, bytes);
   const version = readEmbeddedVersion(name, bytes);
   return version === null
     ? failBecause(
@@ -47,15 +47,15 @@ export async function detectVersion(
     : { ok: true, version, ran: false };
 }
 
-/** Runs a private copy of the inspected bytes, with no environment or input. */
-async function run(name: ToolName, bytes: Buffer): Promise<FoundVersion> {
+/** Runs a tool to get its version. A temporary copy of the inspected binary is run, with no environment or input. */
+async function runVersionCommand(name: ToolName, bytes: Buffer): Promise<FoundVersion> {
   const { argument, answer } = versionCommands[name];
   const folder = mkdtempSync(join(tmpdir(), 'plan-tool-'));
   try {
     const program = join(folder, name);
     writeFileSync(program, bytes, { mode: 0o700 });
     const ran = await runProcess('env', ['-i', program, argument], { cwd: folder, timeoutMs });
-    // The temporary directory may be mounted noexec.
+    // If the temporary directory is mounted noexec, read the version from the binary instead.
     if (ran.status === 126 && ran.firstLine?.includes('Permission denied')) {
       const version = readEmbeddedVersion(name, bytes);
       return version === null
@@ -74,8 +74,8 @@ async function run(name: ToolName, bytes: Buffer): Promise<FoundVersion> {
 }
 
 /**
- * Reads Go build information or jq's version string. Returns null unless there is exactly one
- * version.
+ * Reads a tool's version from its binary, using Go's build information or jq's version string. Returns null unless
+ * exactly one version is found.
  */
 export function readEmbeddedVersion(name: ToolName, bytes: Buffer): string | null {
   const text = bytes.toString('latin1');

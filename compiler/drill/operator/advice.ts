@@ -1,6 +1,6 @@
 // How the scripted operator reacts to the scripts' output in a simulated cluster. Injected faults cause errors here
-// that the tests on real clusters never see. The operator follows the printed advice, and knows only which machines are
-// permanently lost.
+// that the tests on real clusters never see. The operator follows the printed advice. Its only other knowledge is which
+// machines are permanently lost.
 
 import type { Incident } from '../incident.ts';
 import { Finding } from '../invariants.ts';
@@ -23,9 +23,9 @@ export interface Notes {
   /** The backup that was copied off the first host before the incident. */
   readonly backup: string;
   recoveryHost: string;
-  /** The value of --moved that recover.sh has said to add on any other host. */
+  /** The value to pass as --moved on the other hosts, as recover.sh has printed it. */
   moved?: string;
-  /** The unreachable client host on which the operator has last tried recover.sh. */
+  /** The last unreachable client host on which the operator ran recover.sh. */
   triedClient?: string;
 }
 
@@ -33,11 +33,11 @@ type Context = Situation & { readonly notes: Notes };
 
 type Remedy = (situation: Context, ...captured: string[]) => Reaction;
 
-function addFlag({ step }: Context, flag: string, value: string): readonly Step[] {
+function retryWithOption({ step }: Context, flag: string, value: string): readonly Step[] {
   return [setOption(step, flag, value)];
 }
 
-function addOwnAddress({ step }: Context): readonly Step[] {
+function retryWithHostAddress({ step }: Context): readonly Step[] {
   const named = step.script === 'recover.sh' ? setOption(step, '--host', step.host) : step;
   return [setOption(named, '--address', readHost(step.host, 'addresses'))];
 }
@@ -47,7 +47,7 @@ function waitAndRetry(): Reaction {
   return 'retry';
 }
 
-function runFirst({ step }: Context, script: string): readonly Step[] {
+function runScriptThenRetry({ step }: Context, script: string): readonly Step[] {
   return script === step.script ? [step] : [{ host: step.host, script, options: [] }, step];
 }
 
@@ -78,7 +78,7 @@ export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): bo
 export const hasDamagedData = (host: string): boolean =>
   readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`).includes('corrupted');
 
-function removeHosts(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
+function createRemovalStep(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
   const intact = hosts.find((host) => !hasLostDisk(situation, host));
   if (intact !== undefined && situation.notes.incident.rejoin !== 'guide') {
     throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
@@ -87,10 +87,10 @@ function removeHosts(situation: Context, hosts: readonly string[], flag = '--rep
 }
 
 /**
- * Returns the step that continues on a host. If that host no longer exists, returns the alternative that the script
- * must have offered.
+ * Returns the step that continues the recovery on `host`. If that host no longer exists, returns the alternative that
+ * the script has printed. Throws if the script has printed no alternative.
  */
-function goTo(situation: Context, host: string, printed = recoverOn(host)): Step {
+function continueOnHost(situation: Context, host: string, printed = recoverOn(host)): Step {
   if (getHostOutcome(situation, host) !== 'gone') return printed;
   // On a terminal, recover.sh offers the alternative as an answer to its prompt, and not as a command.
   if (situation.output.includes(`If ${host} will not return after all`))
@@ -101,32 +101,34 @@ function goTo(situation: Context, host: string, printed = recoverOn(host)): Step
   if (named === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
   }
-  return followRemoval(situation, recoverOn(situation.notes.recoveryHost, named));
+  return acceptRemovalStep(situation, recoverOn(situation.notes.recoveryHost, named));
 }
 
-/** Follows a printed command that replaces or retires hosts, unless one of those hosts is intact. */
-function followRemoval(situation: Context, step: Step): Step {
+/**
+ * Accepts a printed command that replaces or retires hosts. Throws if the command needlessly removes an intact host.
+ */
+function acceptRemovalStep(situation: Context, step: Step): Step {
   const hosts = step.options.filter((_, at) =>
     /^--re(place|tire)$/u.test(step.options[at - 1] ?? ''),
   );
-  removeHosts(situation, hosts.join().split(','));
+  createRemovalStep(situation, hosts.join().split(','));
   return step;
 }
 
 /** The operator's reaction to each error message and its "Fix:" line. The first matching pattern is used. */
 const fixes: readonly (readonly [RegExp, Remedy])[] = [
-  [/add (--host HOST )?--address (?:ADDRESS|with)/u, addOwnAddress],
+  [/add (--host HOST )?--address (?:ADDRESS|with)/u, retryWithHostAddress],
   [
     /then add --fenced (\S+)/u,
     (situation, hosts) => {
-      // If the list names the current host, it means that host's old machine, so the current one stays on.
+      // Keep the current host on. If --fenced names this host, it means the old machine that this one has replaced.
       for (const host of hosts.split(',')) if (host !== situation.step.host) powerOff(host);
-      return addFlag(situation, '--fenced', hosts);
+      return retryWithOption(situation, '--fenced', hosts);
     },
   ],
   [
     /join-token (?:-q )?(\w+)/u,
-    (situation, role) => addFlag(situation, '--swarm-token-file', `/root/${role}-token`),
+    (situation, role) => retryWithOption(situation, '--swarm-token-file', `/root/${role}-token`),
   ],
   [
     /add (--drop-writes-since-restore|--writes-paused)/u,
@@ -134,7 +136,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   ],
   [
     /add (--(?:delete|restore)-database) (\S+)/u,
-    (situation, flag, databases) => addFlag(situation, flag, databases),
+    (situation, flag, databases) => retryWithOption(situation, flag, databases),
   ],
   [
     /add --remove-running (\S+)/u,
@@ -147,8 +149,10 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     /add --data-lost (\S+)/u,
     (situation, databases) => {
       if (situation.notes.incident.condition !== 'new machine')
-        throw new Finding(`the data of ${databases} is called missing on a machine that has it`);
-      return addFlag(situation, '--data-lost', databases);
+        throw new Finding(
+          `the data of ${databases} is reported as missing, although this machine has it`,
+        );
+      return retryWithOption(situation, '--data-lost', databases);
     },
   ],
   [
@@ -157,12 +161,12 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   ],
   [
     /add --accept-divergence (\S+)/u,
-    (situation, database) => addFlag(situation, '--accept-divergence', database),
+    (situation, database) => retryWithOption(situation, '--accept-divergence', database),
   ],
   [
     /Fix: restore a backup: bash recover\.sh --from (.+)/u,
     (situation, file) =>
-      addFlag(situation, '--from', file === 'FILE' ? situation.notes.backup : file),
+      retryWithOption(situation, '--from', file === 'FILE' ? situation.notes.backup : file),
   ],
   [
     /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its (?:bundle|scripts)/u,
@@ -173,7 +177,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   ],
   [
     /Fix: finish it with its own bundle \(bash recover\.sh --recovery-host (\S+)\)/u,
-    (situation, host) => addFlag(situation, '--recovery-host', host),
+    (situation, host) => retryWithOption(situation, '--recovery-host', host),
   ],
   [
     /no stack file to deploy\nFix: copy it to (.*), then run/u,
@@ -202,20 +206,20 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, typed) => {
       const { step, notes, output } = situation;
       if (hasDamagedData(step.host) && output.includes('If the data here is damaged, add --from'))
-        return addFlag(situation, '--from', notes.backup);
+        return retryWithOption(situation, '--from', notes.backup);
       typeCommand(situation, typed);
       return 'quorum returned';
     },
   ],
   [/quorum is not lost/u, () => 'quorum returned'],
-  [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
+  [/Fix: keep that cluster and roll back here with (\S+),/u, runScriptThenRetry],
   [
     /Fix: keep (?:it|that cluster);/u,
     ({ notes, later }) => (later.length > 0 ? [] : [recoverOn(notes.recoveryHost)]),
   ],
   [
     /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+\/[1-4]-\w+\.sh|rollback\.sh) (?:again|first)/u,
-    runFirst,
+    runScriptThenRetry,
   ],
   [
     /Fix: (?:start it if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
@@ -230,7 +234,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
       const hosts = list.split(',');
       const intact = hosts.filter((host) => !hasLostDisk(situation, host));
       if (intact.length > 0) return [...intact.map((host) => recoverOn(host)), situation.step];
-      return addFlag(
+      return retryWithOption(
         situation,
         '--also',
         [getOption(situation.step, '--also') ?? [], hosts].flat().join(','),
@@ -242,7 +246,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, list) => {
       const hosts = list.split(',');
       const intact = hosts.find((host) => !hasLostDisk(situation, host));
-      return [intact ? recoverOn(intact) : removeHosts(situation, hosts)];
+      return [intact ? recoverOn(intact) : createRemovalStep(situation, hosts)];
     },
   ],
   [
@@ -258,14 +262,14 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /Fix: run on \S+: bash recover\.sh --replace (\S+) --remove-running \S+; then on/u,
     (situation, host) => [
-      addOptions(removeHosts(situation, [host]), '--remove-running', host),
+      addOptions(createRemovalStep(situation, [host]), '--remove-running', host),
       recoverOn(host),
     ],
   ],
   [
     /Fix: on (\S+), run bash recover\.sh; if that has nothing to do, restart/u,
     (situation, host) => {
-      if (hasLostDisk(situation, host)) return [removeHosts(situation, [host])];
+      if (hasLostDisk(situation, host)) return [createRemovalStep(situation, [host])];
       if (situation.notes.triedClient === host) changeWorld(`rebooted ${host}`);
       situation.notes.triedClient = host;
       changeWorld(`switched_on ${host}; tick 60`);
@@ -274,23 +278,23 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   ],
   [
     /Fix: (?:finish phases 1 to 4 first: )?on (\S+), run bash recover\.sh/u,
-    (situation, host) => [goTo(situation, host)],
+    (situation, host) => [continueOnHost(situation, host)],
   ],
   [
     /Fix: .*run bash recover\.sh there.*--replace ([\w-]+)/u,
-    (situation, host) => [goTo(situation, host)],
+    (situation, host) => [continueOnHost(situation, host)],
   ],
   [
     /ERROR: (\S+) is not a ready node.*\nFix: start it and run bash recover\.sh there/u,
-    (situation, host) => [goTo(situation, host)],
+    (situation, host) => [continueOnHost(situation, host)],
   ],
   [
     /healthy hosts: (\S+) .*\nFix: .*run bash recover\.sh there/u,
-    (situation, host) => [goTo(situation, host)],
+    (situation, host) => [continueOnHost(situation, host)],
   ],
   [
     /running on (\S+).*\nFix: run bash recover\.sh there/u,
-    (situation, host) => [goTo(situation, host)],
+    (situation, host) => [continueOnHost(situation, host)],
   ],
   [
     /If no manager is left: (docker swarm leave --force)/u,
@@ -309,6 +313,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [/Fix: .*run (?:this script|recover\.sh) again/iu, waitAndRetry],
 ];
 
+/** Lists the rules by which the scripted operator reacts to a script's output, in order of priority. */
 export function listRules(notes: Notes): readonly Rule[] {
   const noteMoves: Rule = ({ output }) => {
     const [, moved] = /^On any other host, add: --moved (\S+)/mu.exec(output) ?? [];
@@ -318,38 +323,38 @@ export function listRules(notes: Notes): readonly Rule[] {
   const handOver = logIn(({ step }, situation) => {
     const context = { ...situation, notes };
     const gone = getOption(step, '--replace') ?? getOption(step, '--retire');
-    if (gone === undefined) return [goTo(context, step.host, step)];
-    return [followRemoval(context, step), situation.step];
+    if (gone === undefined) return [continueOnHost(context, step.host, step)];
+    return [acceptRemovalStep(context, step), situation.step];
   });
   return [
     noteMoves,
     (situation) =>
-      isHandOver(situation) || isFinished(situation)
+      endsWithNextStep(situation) || isFinished(situation)
         ? undefined
-        : followFix({ ...situation, notes }),
-    resumeAgenda,
+        : followErrorAdvice({ ...situation, notes }),
+    resumePostponedSteps,
     finish,
     handOver,
   ];
 }
 
 /**
- * Whether the run ended by sending the operator on. If it is another host's turn, recover.sh names that host and exits
- * with a nonzero status, but prints no error.
+ * Whether the script ended by naming the next step instead of an error. The exit status alone cannot tell, because
+ * recover.sh also exits nonzero when another host is next.
  */
-const isHandOver = ({ status, output }: Situation): boolean =>
+const endsWithNextStep = ({ status, output }: Situation): boolean =>
   status === 0 || (!output.includes('ERROR: ') && getClosingLine(output).startsWith('Next: '));
 
 /**
- * Runs the steps that the operator has postponed before moving on to the next host, unless the script's last line asks
- * to replace, retire or join a host.
+ * Returns to the steps that the operator has postponed, before going to the next host. Advice to replace, retire or
+ * join a host takes priority over those steps.
  */
-const resumeAgenda: Rule = ({ later, output }) => {
+const resumePostponedSteps: Rule = ({ later, output }) => {
   const isUrgent = /run: bash recover\.sh --(replace|retire|join) /u.test(getClosingLine(output));
   return later.length > 0 && !isUrgent ? [] : undefined;
 };
 
-function followFix(situation: Context): Reaction {
+function followErrorAdvice(situation: Context): Reaction {
   const { status, output } = situation;
   const errors = output.match(/^ERROR: .*\nFix: .*/gmu);
   const advice = errors?.at(output.includes('First follow the advice of') ? 0 : -1);

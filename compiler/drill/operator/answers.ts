@@ -21,7 +21,9 @@ export type Answers = Readonly<
   Record<(typeof questions)[number][0], (captured: string, screen: string) => string>
 >;
 
-/** Returns the answers of an operator on this host who tells the truth and confirms every step. */
+/**
+ * Returns the scripted operator's answers to the prompts on `host`. The operator is truthful, and confirms every step.
+ */
 export function createAnswers(notes: Notes, host: string): Answers {
   return {
     decision: (lost) => getCorrectDecision(notes, lost),
@@ -48,8 +50,8 @@ export function createAnswers(notes: Notes, host: string): Answers {
 }
 
 /**
- * Returns a function that answers the prompt at the end of the output, or undefined if there is no prompt. Answering
- * may power off simulated hosts, so the caller decides when to call that function.
+ * Looks for a prompt at the end of the output. Returns a function that produces the answer, or undefined if there is no
+ * prompt. The caller decides when to call that function, because answering may power off simulated hosts.
  */
 export function findAnswer(answers: Answers, screen: string): (() => string) | undefined {
   for (const [name, pattern] of questions) {

@@ -1,6 +1,6 @@
-// Parses the output in which the operator is asked to choose between the diverged instances of a database node.
+// Parses the output of recover.sh when it asks which of a database node's diverged instances should be the primary.
 
-/** Returns the instances of a node such as `app:n1`, starting with the one that has the most commits of its own. */
+/** Returns the instances on offer for a node such as `app:n1`. The instance with the most unique commits is first. */
 export function readChoices(output: string, scope: string) {
   const screens = output.split(`${scope} stays read-only until you choose its primary`).slice(1);
   const [screen = ''] = screens.at(-1)?.split('that you do not keep') ?? [];

@@ -1,6 +1,6 @@
-// The scripted operator, which drills and tests use: it runs recover.sh, reads the output as a person would, and runs
-// the command that is printed there. It does not use `recover.sh --json` to find the next step, because that extra dry
-// run would prolong the outage that the tests measure. It uses --json only at the end, in confirmFinished.
+// The scripted operator stands in for a person in drills and tests. It runs recover.sh, reads the output, and runs the
+// command that the output recommends. It does not ask `recover.sh --json` for each next step, because those extra dry
+// runs would prolong the outage that the tests measure.
 
 /** One command on one host. */
 export interface Step {
@@ -17,7 +17,7 @@ export interface Run {
 
 export interface Situation extends Run {
   readonly step: Step;
-  /** What the operator meant to run after this step. */
+  /** The steps that the operator has postponed until after this step. */
   readonly later: readonly Step[];
   /** How often in a row this step has been retried. */
   readonly retries: number;
@@ -35,13 +35,15 @@ export type Rule = (situation: Situation) => Reaction | undefined | Promise<Reac
 export interface Adapter {
   readonly run: (step: Step) => Run | Promise<Run>;
   /**
-   * The rules for the advice that is expected here. The first rule that reacts is used. Other advice fails the test.
+   * How to react to each kind of expected advice. The first rule that reacts is used. Advice that matches no rule fails
+   * the test.
    */
   readonly rules: readonly Rule[];
   readonly maxCommands: number;
   readonly stopsBefore?: ((step: Step) => boolean) | undefined;
 }
 
+/** Runs the first step, and then follows the scripts' advice until the recovery ends. */
 export async function operate(adapter: Adapter, first: Step): Promise<Ending> {
   let agenda: readonly Step[] = [first];
   let retries = 0;
@@ -49,7 +51,7 @@ export async function operate(adapter: Adapter, first: Step): Promise<Ending> {
     const [step, ...later] = agenda;
     if (step === undefined || adapter.stopsBefore?.(step) === true) return 'stopped';
     const { status, output } = await adapter.run(step);
-    const reaction = await react(adapter.rules, { step, status, output, later, retries });
+    const reaction = await chooseReaction(adapter.rules, { step, status, output, later, retries });
     if (reaction === 'retry') {
       retries += 1;
     } else if (typeof reaction === 'string') {
@@ -62,7 +64,7 @@ export async function operate(adapter: Adapter, first: Step): Promise<Ending> {
   throw new Error(`the advice has not led to an end in ${adapter.maxCommands} commands`);
 }
 
-async function react(rules: readonly Rule[], situation: Situation): Promise<Reaction> {
+async function chooseReaction(rules: readonly Rule[], situation: Situation): Promise<Reaction> {
   for (const rule of rules) {
     const reaction = await rule(situation);
     if (reaction !== undefined) return reaction;
@@ -72,7 +74,7 @@ async function react(rules: readonly Rule[], situation: Situation): Promise<Reac
   throw new Error([title, ...output.trimEnd().split('\n').slice(-60)].join('\n'));
 }
 
-/** Repeats the last step of a recovery with --json, to confirm that no work remains, except for a human decision. */
+/** Throws unless `recover.sh --json` agrees that the recovery is finished. A database may still await a decision. */
 export async function confirmFinished(run: Adapter['run'], last: Step): Promise<void> {
   const { status, output } = await run(addOptions(last, '--json'));
   const json = /^\{$.*^\}$/msu.exec(output)?.[0] ?? '{}';
@@ -85,7 +87,7 @@ export async function confirmFinished(run: Adapter['run'], last: Step): Promise<
   }
 }
 
-/** Returns the step that runs recover.sh on a host. `options` is the text that a script has printed. */
+/** Describes a run of recover.sh on a host, without starting it. `options` has its options, separated by spaces. */
 export function recoverOn(host: string, options = ''): Step {
   return { host, script: 'recover.sh', options: options.split(' ').filter(Boolean) };
 }

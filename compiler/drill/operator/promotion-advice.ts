@@ -1,5 +1,5 @@
-// How the scripted operator reacts to database nodes whose promotion is on hold. The scripts print that advice in the
-// middle of their output, and not on the last line.
+// How the scripted operator reacts to a database node whose promotion is on hold. This needs its own parsing, because
+// the scripts print such advice in the middle of their output, not on the last line.
 
 import { changeWorld, readHost } from '../world.ts';
 import type { Notes } from './advice.ts';
@@ -7,8 +7,8 @@ import { readChoices } from './choices.ts';
 import { getOption, recoverOn, type Situation, type Step, setOption } from './operator.ts';
 
 /**
- * Follows the advice about a held database node, and runs any systemctl commands that it asks for on other hosts.
- * Returns the steps to take before the current one is repeated.
+ * Follows the advice about a held database node, including any systemctl commands for other hosts. Returns the steps to
+ * take before the operator repeats the current step.
  */
 export function followPromotionAdvice(
   { incident, recoveryHost }: Notes,
@@ -38,7 +38,8 @@ export function followPromotionAdvice(
   if (host !== undefined && named !== undefined)
     return [recoverOn(host, `--promote ${named}`), recoverOn(recoveryHost)];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
-  // An instance learns the hosts' new addresses only when its host is reattached, which `rejoin: guide` never does.
+  // If addresses have changed, waiting cannot help under `rejoin: guide`. An instance learns the new addresses only
+  // when its host is reattached, and that setting never reattaches a host.
   const isCutOff =
     isStuck && incident.rejoin === 'guide' && incident.hosts.some((one) => one.newAddress);
   if (

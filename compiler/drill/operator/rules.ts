@@ -1,4 +1,4 @@
-// The scripted operator's rules that the simulation and the tests on real clusters share.
+// Rules by which the scripted operator reacts to a script's output. Both the simulation and real clusters use them.
 
 import {
   addOptions,
@@ -12,7 +12,7 @@ import {
 
 interface Destination {
   readonly step: Step;
-  /** The script to run on that host, with its --target option, if recover.sh has named it. */
+  /** The script that is due on the next host, with its --target option. Undefined if recover.sh has not named it. */
   readonly due?: string | undefined;
 }
 
@@ -38,7 +38,7 @@ export const isFinished = ({ status, output }: Run): boolean =>
 
 export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
 
-/** Returns a rule that runs the command from the output's last line, on the host that this line names. */
+/** Returns a rule that follows the output's last line: log in to the named host, and run the printed command. */
 export function logIn(travel: Travel): Rule {
   return (situation) => {
     const handOver =
@@ -66,7 +66,10 @@ export const waitLonger: Rule = ({ step, output }) => {
   return factor === undefined ? undefined : [setOption(step, '--wait-factor', factor)];
 };
 
-/** `copy` brings the Swarm's join token from a manager to the host, and returns its path there. */
+/**
+ * Returns a rule that supplies the Swarm's join token when a script asks for it. The function `copy` must copy the
+ * token from a manager to the host, and return the path of the copy.
+ */
 export function fetchToken(copy: (manager: string, host: string) => Promise<string>): Rule {
   return async ({ step, output }) => {
     const manager = /Fix: on (\S+), run: docker swarm join-token/u.exec(output)?.[1];

@@ -21,7 +21,10 @@ const rules = [
   ...zoneRules,
 ];
 
-/** All problems that concern several fields, unordered. Linear in the number of hosts. */
+/**
+ * Runs every rule that involves several fields, and returns the problems unsorted. The running time is linear in the
+ * number of hosts.
+ */
 export function checkInventoryRules(
   draft: Draft,
   file: string,

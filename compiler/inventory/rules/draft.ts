@@ -1,4 +1,4 @@
-// The partly valid inventory that rules inspect, and the queries they share.
+// Defines Draft, the valid parts of an inventory that may have errors. Also has helpers for the rules that check it.
 
 import { chooseRecoveryHost, hasHostStates, type Voter } from '../../cluster/quorum.ts';
 import type { PlacedHost } from '../../cluster/zones.ts';
@@ -9,12 +9,12 @@ import type { Path } from '../json.ts';
 import type { HostText, InventoryText } from '../schema.ts';
 /** A host. A field is missing if its own value is invalid. */
 export interface DraftHost extends Partial<Omit<HostText, 'ports'>> {
-  /** Its index in the text. */
+  /** The host's index in the inventory file's `hosts` list. */
   readonly index: number;
   readonly ports?: Partial<HostText['ports']>;
 }
 
-/** The valid parts of an inventory text. Rules ignore what is missing, because it was invalid. */
+/** The valid parts of an inventory file. An invalid field is left out, and the validation rules skip it. */
 export interface Draft {
   readonly hosts: readonly DraftHost[];
   readonly orchestrator: InventoryText['orchestrator'] | null;
@@ -24,7 +24,7 @@ export interface Draft {
   readonly recovery: Partial<Omit<InventoryText['recovery'], 'snapshot'>> & {
     readonly snapshot?: Partial<InventoryText['recovery']['snapshot']>;
   };
-  /** Null if it is invalid. */
+  /** The API settings, or null if they are invalid. */
   readonly api: InventoryText['api'] | null;
   /** Host ids and zones given by --lost. */
   readonly lost: readonly string[];
@@ -35,8 +35,8 @@ export type Reporter = (code: Code, path: Path | null, words: Message) => Diagno
 export type Rule = (draft: Draft, report: Reporter) => readonly Diagnostic[];
 
 /**
- * Applies `--lost`: these hosts, and those of these zones, become `lost`, unless their state is already more precise.
- * If any host has a state then, hosts without a state are alive.
+ * Applies `--lost`, which names hosts and zones. Each affected host becomes `lost`, unless it has a more precise state
+ * such as `replaced`. Once any host has a state, the hosts without a state become `alive`.
  */
 export function markHostsLost<H extends Partial<Pick<PlacedHost, 'id' | 'state' | 'zone'>>>(
   hosts: readonly H[],
@@ -51,7 +51,7 @@ export function markHostsLost<H extends Partial<Pick<PlacedHost, 'id' | 'state' 
   return declared.map((host) => (host.state === null ? { ...host, state: 'alive' } : host));
 }
 
-/** Returns what `--lost` names that is neither a host nor a zone. */
+/** Returns the names in `--lost` that are neither a host nor a zone. */
 export function listUnknownLost({ hosts, lost }: Draft): readonly string[] {
   const known = new Set(hosts.flatMap(({ id, zone }) => [id, zone]));
   return [...new Set(lost)].filter((name) => name !== '' && !known.has(name));
@@ -85,7 +85,10 @@ function mayHaveHostStates(draft: Draft): boolean {
   return voters === null || hasHostStates({ hosts: voters });
 }
 
-/** The recovery host: as named or, if losses are declared, as chosen; null if it is not known. */
+/**
+ * Returns the recovery host that the inventory names. If it names none but declares lost hosts, chooses a server.
+ * Returns null if the recovery host is not known.
+ */
 export function findRecoveryHost(draft: Draft): DraftHost | null {
   const named = draft.recovery.host;
   if (named === undefined) return null;
@@ -95,7 +98,7 @@ export function findRecoveryHost(draft: Draft): DraftHost | null {
   return draft.hosts.find((host) => host.id !== undefined && host.id === id) ?? null;
 }
 
-/** The recovery host, or before an incident every host that may become it. */
+/** Returns the recovery host. Before an incident, returns every server that may become the recovery host. */
 export function listPossibleRecoveryHosts(draft: Draft): readonly DraftHost[] {
   const chosen = findRecoveryHost(draft);
   if (chosen !== null) return [chosen];
@@ -103,7 +106,9 @@ export function listPossibleRecoveryHosts(draft: Draft): readonly DraftHost[] {
   return open ? draft.hosts.filter(({ mode }) => mode === 'server') : [];
 }
 
-/** Lists all host IDs for an error message. It suggests none, because a wrong guess could remove a healthy host. */
+/**
+ * Lists the host IDs for an error message. No closest match is suggested: a wrong guess could remove a healthy host.
+ */
 export function listHostIds({ hosts }: Draft): string {
   const ids = hosts.flatMap(({ id }) => id ?? []);
   const more = ids.length > 12 ? ` and ${ids.length - 12} more` : '';

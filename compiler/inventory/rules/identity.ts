@@ -29,7 +29,7 @@ function checkUniqueIds(draft: Draft, report: Reporter): readonly Diagnostic[] {
   );
 }
 
-/** Machine ids are unique, except on hosts that share an address and so a machine. */
+/** Rejects a duplicate machine id, unless the two hosts share an address and thus run on the same machine. */
 function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return findDuplicates(draft.hosts, ({ machineId }) => machineId ?? undefined)
     .filter(({ host, first }) => {
@@ -47,7 +47,7 @@ function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnos
 }
 
 function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
-  // If any ID or zone is invalid, --lost may be naming that one, so do not report it as unknown too.
+  // Skip this check if any host's ID or zone is invalid. --lost may name that host or zone, which is already reported.
   if (draft.hosts.some(({ id, zone }) => id === undefined || zone === undefined)) return [];
   if (draft.lost.includes('')) {
     return [

@@ -79,12 +79,12 @@ function checkUniqueAddresses(draft: Draft, report: Reporter): readonly Diagnost
   return found;
 }
 
-/** What the hosts seen so far use at one address. */
+/** The ports and data directories that are already taken at one address. */
 interface Machine {
   readonly first: DraftHost;
   readonly listeners: Map<number, { readonly host: DraftHost; readonly role: PortRole }>;
   readonly homes: Map<string, DraftHost>;
-  /** Hosts keyed by each ancestor of their data directory. */
+  /** Maps each parent of a data directory to the host with that data directory, to detect nested directories. */
   readonly around: Map<string, DraftHost>;
 }
 
@@ -153,7 +153,7 @@ function checkDistinctPorts(draft: Draft, report: Reporter): readonly Diagnostic
     for (const [i, [role, words]] of portRoles.entries()) {
       const other = portRoles
         .slice(0, i)
-        .find(([before]) => samePort(host.ports?.[before], host.ports?.[role]));
+        .find(([before]) => isSamePort(host.ports?.[before], host.ports?.[role]));
       if (other === undefined) continue;
       found.push(
         report('INV022', ['hosts', host.index, 'ports', role], {
@@ -191,6 +191,6 @@ function checkAddressRanges(draft: Draft, report: Reporter): readonly Diagnostic
   );
 }
 
-function samePort(a: number | undefined, b: number | undefined): boolean {
+function isSamePort(a: number | undefined, b: number | undefined): boolean {
   return a !== undefined && a === b;
 }

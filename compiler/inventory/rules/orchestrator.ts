@@ -13,7 +13,7 @@ import {
 
 export const orchestratorRules: readonly Rule[] = [checkServiceNames, checkOrchestratorSettings];
 
-/** Service names, also default ones, are unique and have at most 63 characters. */
+/** Checks that Swarm service names, including the default names, are unique and have at most 63 characters. */
 function checkServiceNames(draft: Draft, report: Reporter): readonly Diagnostic[] {
   if (draft.orchestrator !== 'swarm') return [];
   const stack = draft.swarm.stack;
@@ -34,7 +34,7 @@ function checkServiceNames(draft: Draft, report: Reporter): readonly Diagnostic[
     );
   // Swarm service names are case-insensitive.
   const twice = findDuplicates(draft.hosts, (host) => service(host)?.toLowerCase())
-    // A duplicate id is already reported.
+    // A duplicate host id also duplicates the default service name. Another rule reports that id, so skip it here.
     .filter(({ host }) => host.service !== null || !ids.has(host.index))
     .map(({ host, first }) =>
       report('INV026', ['hosts', host.index, 'service'], {
@@ -46,7 +46,10 @@ function checkServiceNames(draft: Draft, report: Reporter): readonly Diagnostic[
   return [...tooLong, ...twice];
 }
 
-/** Settings of the unused orchestrator must keep their defaults, as they do in a plan.json. */
+/**
+ * Rejects settings for the orchestrator that the cluster does not use. Default values are allowed, because plan.json
+ * always contains them.
+ */
 function checkOrchestratorSettings(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const { orchestrator } = draft;
   if (orchestrator === null) return [];

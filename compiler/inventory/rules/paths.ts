@@ -93,7 +93,7 @@ function checkPathsOnDisk(draft: Draft, report: Reporter): readonly Diagnostic[]
   });
 }
 
-/** Files must be outside the directories that scripts rename. INV040 covers snapshots in etcd/. */
+/** Rejects a configured path inside a directory that a recovery renames. INV040 covers a snapshot in etcd/. */
 function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
   const starts = listPossibleRecoveryHosts(draft);
@@ -119,7 +119,7 @@ function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Dia
   });
 }
 
-/** Detects file settings that are known to name a directory. */
+/** Rejects a setting that should name a file, if its path is known to be a directory. */
 function checkPathsAreFiles(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
   const all = listFilePaths(draft).map(([path, value]) => ({ path, name: path.join('.'), value }));

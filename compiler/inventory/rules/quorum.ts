@@ -85,7 +85,7 @@ function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[]
       }),
     ];
   }
-  if (servers.length > 1) return checkClusterSize(servers.length, report);
+  if (servers.length > 1) return adviseOnServerCount(servers.length, report);
   return [
     report('INV041', ['hosts'], {
       what: `${servers[0]} is the only server host`,
@@ -95,7 +95,7 @@ function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[]
   ];
 }
 
-function checkClusterSize(servers: number, report: Reporter): readonly Diagnostic[] {
+function adviseOnServerCount(servers: number, report: Reporter): readonly Diagnostic[] {
   const quorum = Math.floor(servers / 2) + 1;
   const spare = servers - quorum;
   const even =
@@ -123,7 +123,7 @@ function checkClusterSize(servers: number, report: Reporter): readonly Diagnosti
 function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const voters = listVoters(draft);
   if (voters === null) return [];
-  // If --lost has a misspelled name, it is unknown whether quorum is lost, so only the misspelling is reported.
+  // If --lost has a misspelled name, we cannot tell whether quorum is lost. Another rule reports the misspelling.
   if (listUnknownLost(draft).length > 0) return [];
   const quorum = assessQuorum({ hosts: voters });
   if (quorum.servers.length === 0) return [];

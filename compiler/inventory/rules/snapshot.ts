@@ -15,12 +15,12 @@ import {
 
 export const snapshotRules: readonly Rule[] = [
   checkSnapshotSource,
-  checkTotalLoss,
+  checkNewMachineInputs,
   checkSnapshotLocation,
   checkBackupTargets,
   checkBackupUrls,
   checkBackupEncryption,
-  checkExampleRecipient,
+  rejectExampleBackupKey,
 ];
 
 function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnostic[] {
@@ -49,7 +49,7 @@ function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnosti
     found.push(
       report('INV038', at('sha256'), {
         what: 'there is a SHA-256, but no snapshot path',
-        why: 'The SHA-256 pins the file at this path.',
+        why: 'The SHA-256 only serves to verify the file that "path" names.',
         remedy: 'Set the path, or remove the SHA-256.',
       }),
     );
@@ -61,7 +61,7 @@ function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnosti
  * If the recovery host is a new machine, requires a backup and a stack file. Such a machine has no etcd data of its
  * own, and its Swarm is created from the stack file.
  */
-function checkTotalLoss(draft: Draft, report: Reporter): readonly Diagnostic[] {
+function checkNewMachineInputs(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const host = findRecoveryHost(draft);
   if (host === null || host.state !== 'replaced') return [];
   // If another server is alive, this is the wrong recovery host, which another rule reports.
@@ -112,8 +112,8 @@ function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnos
 const targetForms = { rsync: 'USER@HOST:DIRECTORY', rclone: 'REMOTE:PATH' } as const;
 
 /**
- * Whether a backup target is certainly on the server itself. An absolute path counts only under the directories below,
- * because any other may be a mounted share.
+ * Whether a backup target is certainly on the server itself. An absolute path may be a mounted share, so it counts as
+ * local only under /tmp, /var/tmp or a data directory.
  */
 function isLocalTarget({ hosts }: Draft, target: string): boolean {
   const localDirectories = [
@@ -154,8 +154,8 @@ function checkBackupUrls({ before }: Draft, report: Reporter): readonly Diagnost
 }
 
 /**
- * Rejects off-host backups without an encryption key, unless allowUnencrypted is set. An empty list of recipients does
- * not count as consent, because it is the default, and the example inventory has it.
+ * Rejects off-host backups without an encryption key, unless allowUnencrypted is set. An empty list of recipients is
+ * the default, so it does not show that the user wants unencrypted copies.
  */
 function checkBackupEncryption(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const { before } = draft;
@@ -172,8 +172,8 @@ function checkBackupEncryption(draft: Draft, report: Reporter): readonly Diagnos
     );
 }
 
-/** Rejects the example key from the schema, which editors offer as a completion, and which nobody can decrypt with. */
-function checkExampleRecipient({ before }: Draft, report: Reporter): readonly Diagnostic[] {
+/** Rejects the schema's example key, because nobody has its private key. Editors offer that key as a completion. */
+function rejectExampleBackupKey({ before }: Draft, report: Reporter): readonly Diagnostic[] {
   const index = before.recipients?.indexOf(exampleRecipient) ?? -1;
   if (index < 0) return [];
   return [

@@ -8,8 +8,8 @@ import { type Draft, findDuplicates, type Reporter, type Rule } from './draft.ts
 export const zoneRules: readonly Rule[] = [checkZoneNames, checkZoneRisks];
 
 /**
- * Rejects a name that is both a host and a zone, because --lost would be ambiguous. Rejecting the inventory rather than
- * the option reveals the clash before an incident.
+ * Rejects a name that is both a host and a zone, because --lost would be ambiguous. The check runs even without --lost,
+ * so that the clash is found before an incident.
  */
 function checkZoneNames({ hosts }: Draft, report: Reporter): readonly Diagnostic[] {
   const ids = new Set(hosts.map(({ id }) => id));
