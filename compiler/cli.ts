@@ -2,11 +2,11 @@
 // The entry point. Only the commands in cli/ print output or set the exit status.
 
 import { CommanderError } from 'commander';
-import { reportFailure, watchOutput, watchSignals } from './cli/exit.ts';
+import { handleOutputErrors, handleSignalsAsPid1, reportFailure } from './cli/exit.ts';
 import { createProgram } from './cli/program.ts';
 
-watchOutput();
-watchSignals();
+handleOutputErrors();
+handleSignalsAsPid1();
 
 try {
   await createProgram().parseAsync();

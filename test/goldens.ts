@@ -19,7 +19,7 @@ import { renderManPage } from '../compiler/cli/manual.ts';
 import { createProgram } from '../compiler/cli/program.ts';
 import type { Diagnostic } from '../compiler/diagnostics/diagnostic.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
-import { getGeneratedSection } from '../compiler/emit/parts.ts';
+import { getTextBeforeSharedFunctions } from '../compiler/emit/parts.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
 import { parseInventory } from '../compiler/inventory/parse.ts';
@@ -87,7 +87,7 @@ function chooseExcerpts(example: string): ReadonlySet<string> {
 
 /** Cuts a script off before its shared functions. */
 function excerptScript({ path, text }: EmittedFile): EmittedFile {
-  const excerpt = getGeneratedSection(text).trimEnd();
+  const excerpt = getTextBeforeSharedFunctions(text).trimEnd();
   return { path: path.replace(/\.sh$/u, '.excerpt'), mode: 0o644, text: `${excerpt}\n` };
 }
 

@@ -3,10 +3,10 @@
 import { describe, expect, test } from 'vitest';
 import {
   confirmFinished,
+  createRecoverStep,
   formatStep,
   operate,
   type Run,
-  recoverOn,
   type Step,
 } from '../compiler/drill/operator/operator.ts';
 import { findMoments } from './lab/every-step.ts';
@@ -146,7 +146,7 @@ describe('the operator', () => {
       return runs[commands.push(step) - 1] ?? finished;
     };
     const rules = listRules(incident, habits);
-    await operate({ run, rules, maxCommands: 5 }, recoverOn('host-1', '--fenced host-2'));
+    await operate({ run, rules, maxCommands: 5 }, createRecoverStep('host-1', '--fenced host-2'));
     return typed.slice(1);
   }
 
@@ -193,7 +193,7 @@ describe('the operator', () => {
     const confirm = (state: string) =>
       confirmFinished(
         () => ({ status: 0, output: `${finished.output}${JSON.stringify({ state }, null, 2)}\n` }),
-        recoverOn('host-1'),
+        createRecoverStep('host-1'),
       );
     await confirm('finished');
     await expect(confirm('elsewhere')).rejects.toThrow('denies');

@@ -76,14 +76,14 @@ export function findReferences(source: string): References {
  * Returns the names to which a bash word may refer. A plain word may name a function, and any other word may contain
  * `SQL_` variables.
  */
-export function listNames(word: string): readonly string[] {
+export function listReferencedNames(word: string): readonly string[] {
   return /^\w+$/u.test(word) ? [word] : (word.match(/(?<=\$\{)SQL_\w+/gu) ?? []);
 }
 
 function collectReferences(outline: readonly Outline[], code: string): References {
   const words = new Set<string>();
   for (const node of flatten(outline)) {
-    if (node.kind === 'word') for (const name of listNames(node.text)) words.add(name);
+    if (node.kind === 'word') for (const name of listReferencedNames(node.text)) words.add(name);
   }
   // Scripts always write ${NAME}, except in arithmetic.
   const expansions = code.replace(/^\s*#.*$/gmu, '').match(/\$\{[#!]?\w+|\(\(.*\)\)/gu) ?? [];

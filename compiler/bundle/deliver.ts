@@ -11,7 +11,7 @@ import { asRecord } from '../io/json.ts';
 import { getErrorCode, getErrorMessage, isSystemError } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
-import { formatNumber, planFormat } from '../plan/format.ts';
+import { parseFormatVersion, planFormat } from '../plan/format.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { compareBundle } from './compare.ts';
 import { findOmittedScripts, findPlan } from './detect.ts';
@@ -76,7 +76,7 @@ async function compareWithExisting(
 ): Promise<Delivery> {
   const elsewhere = findOmittedScripts(directory);
   const counted = countFiles(files, elsewhere);
-  const unified = diff ? (await import('./unified.ts')).unifiedDiff() : null;
+  const unified = diff ? (await import('./unified.ts')).createUnifiedDiff() : null;
   const differences = compareBundle(directory, counted.files, unified?.add);
   const shown = unified === null ? {} : { diff: unified.text() };
   if (differences.length > 0) {
@@ -101,7 +101,7 @@ function checkCompiledByThisRelease(directory: string): Diagnostic | null {
   if (plan === undefined) return null;
   const { format, compiler = 'an earlier release' } = asRecord(plan);
   if (format === planFormat && compiler === getRelease()) return null;
-  const isLater = (formatNumber(format) ?? 0) > (formatNumber(planFormat) ?? 0);
+  const isLater = (parseFormatVersion(format) ?? 0) > (parseFormatVersion(planFormat) ?? 0);
   return createDiagnostic('BUN020', directory, {
     what: `${directory} was compiled by ${isLater ? 'a later' : 'an earlier'} release of plan (${compiler}, ${format}), and this is ${getRelease()}`,
     why: 'Scripts differ between releases, so the files are not compared individually.',

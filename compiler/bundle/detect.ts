@@ -2,11 +2,11 @@
 
 import { readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { listEarlierPlanPaths } from '../earlier/bundles.ts';
+import { listPlanJsonPaths } from '../earlier/bundles.ts';
 import { asRecord } from '../io/json.ts';
-import { formatNumber } from '../plan/format.ts';
+import { parseFormatVersion } from '../plan/format.ts';
 import { bundledTools } from '../tools/tool.ts';
-import { findOmittedFiles, mapHolders, type ScriptHosts } from './holders.ts';
+import { findOmittedFiles, mapFilesToArchives, type ScriptHosts } from './holders.ts';
 import { manifestName, readManifest } from './manifest.ts';
 import { exists, isDirectory, isFile } from './tree.ts';
 
@@ -17,13 +17,13 @@ export function findPlan(
   if (!isDirectory(directory)) return null;
   const paths = isFile(join(directory, 'plan.json'))
     ? ['plan.json']
-    : listEarlierPlanPaths(readdirSync(directory).map((name) => `${name}/plan.json`));
+    : listPlanJsonPaths(readdirSync(directory).map((name) => `${name}/plan.json`));
   for (const path of paths) {
     const file = join(directory, path);
     const plan = isFile(file) ? readJsonFile(file) : null;
     const { format, recovery } = asRecord(plan);
     const { host } = asRecord(recovery);
-    const isPlan = formatNumber(format) !== null && host !== undefined;
+    const isPlan = parseFormatVersion(format) !== null && host !== undefined;
     if (isPlan && ['plan.json', `${host}/plan.json`].includes(path)) return { file, plan };
   }
   return null;
@@ -57,7 +57,7 @@ export function inferCompileOptions(directory: string) {
 export function findOmittedScripts(directory: string): ScriptHosts {
   if (!isBundle(directory)) return new Map();
   const manifest = readManifest(readFileSync(join(directory, manifestName), 'utf8')) ?? [];
-  const holders = mapHolders(manifest.map(({ path }) => path));
+  const holders = mapFilesToArchives(manifest.map(({ path }) => path));
   return findOmittedFiles(holders, (path) => exists(join(directory, path)));
 }
 

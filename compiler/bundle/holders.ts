@@ -20,7 +20,7 @@ export type Holder =
  * Maps each file to the archives that contain it. A host's archive has everything except the folders of other hosts and
  * AUDIT.html. That page only repeats the scripts' code.
  */
-export function mapHolders(paths: readonly string[]): ReadonlyMap<string, Holder> {
+export function mapFilesToArchives(paths: readonly string[]): ReadonlyMap<string, Holder> {
   const getHolder = (path: string): Holder => {
     const host = getScriptHost(path);
     if (host !== undefined) return { kind: 'script', host };

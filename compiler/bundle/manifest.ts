@@ -34,7 +34,7 @@ export function formatManifest(sums: readonly ManifestEntry[]): string {
 }
 
 /** Returns the last line of bundle.lock: a digest of all of the bundle's files except bundle.lock itself. */
-export function digestOtherFiles(sums: readonly ManifestEntry[]): string {
+export function digestFilesExceptLock(sums: readonly ManifestEntry[]): string {
   return `files sha256:${sha256(formatManifest(sums.filter(({ path }) => path !== lockName)))}`;
 }
 

@@ -7,7 +7,7 @@ import type { OnDifference } from './compare.ts';
 const limit = 5000;
 
 /** Collects a patch that turns the files on disk into the compiled ones. */
-export function unifiedDiff(): { readonly add: OnDifference; readonly text: () => string } {
+export function createUnifiedDiff(): { readonly add: OnDifference; readonly text: () => string } {
   const parts: string[] = [];
   return {
     add: (path, found, expected) => {

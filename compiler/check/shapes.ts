@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { arrayConstant, getGeneratedSection } from '../emit/parts.ts';
+import { arrayConstant, getTextBeforeSharedFunctions } from '../emit/parts.ts';
 import { memoize } from '../text/memoize.ts';
 
 export interface ScriptText {
@@ -60,8 +60,8 @@ const wholeScriptChecks = 'SC2034,SC2153,SC2154,SC2164,SC2317,SC2329';
  * Cuts the shared functions off a script before it is linted. They are the same in every bundle, and the test suite
  * lints them.
  */
-export function keepGeneratedSection({ path, text }: ScriptText): ScriptText {
-  const generated = getGeneratedSection(text);
+export function dropSharedFunctions({ path, text }: ScriptText): ScriptText {
+  const generated = getTextBeforeSharedFunctions(text);
   if (generated === text) return { path, text };
   // Both replacements preserve line numbers.
   return {

@@ -8,7 +8,7 @@ import { createDiagnostic, type Diagnostic, sortDiagnostics } from '../diagnosti
 import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import { runProcess } from '../io/process.ts';
 import { type DownloadOptions, findShellcheck, type Tool } from './find-shellcheck.ts';
-import { keepGeneratedSection, readDistinctScripts, type ScriptText } from './shapes.ts';
+import { dropSharedFunctions, readDistinctScripts, type ScriptText } from './shapes.ts';
 
 /** The ShellCheck that was used, or why there is none. */
 export type Linter = (
@@ -55,7 +55,7 @@ export async function lintScripts(
   const { tool } = search;
   const { from, version } = tool;
   const distinct = readDistinctScripts(directory, paths);
-  const scripts = complete ? distinct : distinct.map(keepGeneratedSection);
+  const scripts = complete ? distinct : distinct.map(dropSharedFunctions);
   const tempDir = mkdtempSync(join(base, 'lint-'));
   try {
     // Write synchronously, so that cleanup after a signal does not race with pending writes.

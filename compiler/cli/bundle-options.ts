@@ -9,8 +9,8 @@ import type { CompileResult } from '../pipeline/compile.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { parseSingleValue } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
-import { type ProgressLine, progressLine } from './progress.ts';
+import { addOutputOptions, type OutputOptions, print, printReport } from './output.ts';
+import { createProgressLine, type ProgressLine } from './progress.ts';
 
 export interface CheckOptions extends OutputOptions {
   readonly shellcheck?: string;
@@ -20,8 +20,8 @@ export interface CheckOptions extends OutputOptions {
 }
 
 /** Adds the options for linting and for the output format to a command. */
-export function checkOptions(command: Command): Command {
-  return outputOptions(command)
+export function addLintOptions(command: Command): Command {
+  return addOutputOptions(command)
     .option('--shellcheck <path>', 'path to ShellCheck 0.8 or newer', parseSingleValue)
     .option('--require-shellcheck', 'fail if ShellCheck is unavailable')
     .addOption(
@@ -46,21 +46,21 @@ function createLintSettings(options: CheckOptions, line: ProgressLine): Checks {
 }
 
 /** Builds a bundle while showing progress, then prints the result. */
-export async function withBundle(
+export async function buildAndReportBundle(
   options: CheckOptions,
   make: (checks: Checks) => Promise<CompileResult>,
 ): Promise<void> {
-  const outcome = await withProgress(options, make);
+  const outcome = await runWithProgressLine(options, make);
   const { result } = outcome;
   if ((await printReport(outcome, options)) && result !== null) print(formatBundleResult(result));
 }
 
 /** Calls `make` while a progress line is shown on the terminal. */
-export async function withProgress<Made>(
+export async function runWithProgressLine<Made>(
   options: CheckOptions,
   make: (checks: Checks) => Promise<Made>,
 ): Promise<Made> {
-  const line = progressLine();
+  const line = createProgressLine();
   try {
     return await make(createLintSettings(options, line));
   } finally {

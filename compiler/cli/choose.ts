@@ -3,10 +3,10 @@
 import { Command } from 'commander';
 import type { Choice } from '../pipeline/choose.ts';
 import {
+  addLintOptions,
   type CheckOptions,
-  checkOptions,
   formatBundleResult,
-  withProgress,
+  runWithProgressLine,
 } from './bundle-options.ts';
 import { setHelp } from './help.ts';
 import {
@@ -33,7 +33,7 @@ export function chooseCommand(): Command {
     .option('--without <ids>', 'exclude hosts whose data is unreadable', parseIdList)
     .option(...toolsOption)
     .option(...strictOption);
-  return setHelp(checkOptions(command).action(runChooseCommand), {
+  return setHelp(addLintOptions(command).action(runChooseCommand), {
     examples: {
       'plan choose evidence-*.json inventory.json': 'find the host with the highest etcd revision',
       'plan choose evidence-*.json inventory.json --lost host-3 --out recovery':
@@ -57,9 +57,9 @@ async function runChooseCommand(
   const { lost = [], without = [], strict = false, out, tools = null } = options;
   const destination = out === undefined ? null : { directory: out, compareOnly: false };
   const request = { lost, without, strict, destination, tools, now: Date.now() / 1000 };
-  const { chooseFromEvidence } = await import('../pipeline/choose.ts');
-  const chosen = await withProgress(options, (checks) =>
-    chooseFromEvidence(evidence, inventory, request, checks),
+  const { chooseHostFromReports } = await import('../pipeline/choose.ts');
+  const chosen = await runWithProgressLine(options, (checks) =>
+    chooseHostFromReports(evidence, inventory, request, checks),
   );
   if ((await printReport(chosen, options)) && chosen.result !== null)
     print(formatChoice(chosen.result));

@@ -1,11 +1,11 @@
 // `plan compile` turns an inventory into a bundle.
 
 import { type Command, Option } from 'commander';
-import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
+import { addLintOptions, buildAndReportBundle, type CheckOptions } from './bundle-options.ts';
 import { setHelp } from './help.ts';
 import {
+  createInventoryCommand,
   type InventoryOptions,
-  inventoryCommand,
   parseSingleValue,
   strictOption,
   toolsOption,
@@ -20,7 +20,7 @@ interface CompileOptions extends CheckOptions, InventoryOptions {
 }
 
 export function compileCommand(): Command {
-  const command = inventoryCommand(
+  const command = createInventoryCommand(
     'compile',
     'Compile an inventory into recovery scripts and a runbook.',
   )
@@ -36,7 +36,7 @@ export function compileCommand(): Command {
     .option('--diff', 'with --check: show the differences as a unified diff')
     .option(...toolsOption)
     .option(...strictOption);
-  return setHelp(checkOptions(command).action(runCompileCommand), {
+  return setHelp(addLintOptions(command).action(runCompileCommand), {
     examples: {
       'plan compile inventory.json': 'write a bundle to a directory next to the inventory',
       'plan compile inventory.json --lost host-2,host-3 --out recovery':
@@ -60,5 +60,5 @@ async function runCompileCommand(
     directory === undefined ? null : { directory, compareOnly: check !== undefined, diff };
   const { compileFile } = await import('../pipeline/compile.ts');
   const request = { lost, strict, destination, tools };
-  await withBundle(options, (checks) => compileFile(inventory, request, checks));
+  await buildAndReportBundle(options, (checks) => compileFile(inventory, request, checks));
 }

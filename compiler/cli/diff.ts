@@ -3,14 +3,14 @@
 import { Command } from 'commander';
 import { listFailures, reportCannotRun } from '../diagnostics/result.ts';
 import { setHelp } from './help.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import { addOutputOptions, type OutputOptions, print, printReport } from './output.ts';
 
 export function diffCommand(): Command {
   const command = new Command('diff')
     .description('Show the differences between two bundles or plans.')
     .argument('<old>', 'bundle directory or plan.json')
     .argument('<new>', 'bundle directory or plan.json');
-  return setHelp(outputOptions(command).action(runDiffCommand), {
+  return setHelp(addOutputOptions(command).action(runDiffCommand), {
     examples: {
       'plan diff recovery recovery-2':
         'show the changes to the inventory, their effects, and the changes to the scripts',

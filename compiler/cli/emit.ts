@@ -1,7 +1,7 @@
 // `plan emit` regenerates a bundle from its plan.json.
 
 import { Command } from 'commander';
-import { type CheckOptions, checkOptions, withBundle } from './bundle-options.ts';
+import { addLintOptions, buildAndReportBundle, type CheckOptions } from './bundle-options.ts';
 import { setHelp } from './help.ts';
 
 interface EmitOptions extends CheckOptions {
@@ -13,7 +13,7 @@ export function emitCommand(): Command {
     .description('Regenerate a bundle from its plan.json.')
     .argument('<plan>', 'plan.json of a bundle')
     .requiredOption('--out <directory>', 'write the bundle to this directory');
-  return setHelp(checkOptions(command).action(runEmitCommand), {
+  return setHelp(addLintOptions(command).action(runEmitCommand), {
     examples: { 'plan emit recovery/plan.json --out again': 'write the same bundle to again/' },
   });
 }
@@ -21,5 +21,5 @@ export function emitCommand(): Command {
 async function runEmitCommand(file: string, options: EmitOptions): Promise<void> {
   const { emitFromPlan } = await import('../pipeline/compile.ts');
   const destination = { directory: options.out, compareOnly: false };
-  await withBundle(options, (checks) => emitFromPlan(file, destination, checks));
+  await buildAndReportBundle(options, (checks) => emitFromPlan(file, destination, checks));
 }

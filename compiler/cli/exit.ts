@@ -42,7 +42,7 @@ function detectOutputFormat(args: readonly string[]): OutputOptions {
 }
 
 /** Makes plan fail if it cannot write its output, for example on a full disk. A closed pipe is not an error. */
-export function watchOutput(): void {
+export function handleOutputErrors(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
     process.exitCode = 2;
@@ -58,6 +58,6 @@ export function watchOutput(): void {
  * Lets signals stop plan when it runs as PID 1 in a container. The kernel sends PID 1 only the signals that it handles,
  * so this installs handlers.
  */
-export function watchSignals(): void {
+export function handleSignalsAsPid1(): void {
   if (process.pid === 1) cleanUpOnExit(() => {});
 }

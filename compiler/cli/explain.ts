@@ -12,13 +12,19 @@ import {
 } from '../diagnostics/codes.ts';
 import type { GuideRow } from '../emit/runbook/guide.ts';
 import { setHelp } from './help.ts';
-import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import {
+  addOutputOptions,
+  exitWithUsage,
+  type OutputOptions,
+  print,
+  printReport,
+} from './output.ts';
 
 export function explainCommand(): Command {
   const command = new Command('explain')
     .description('Explain a diagnostic code, or list the steps of a plan.')
     .argument('[what]', 'a code such as INV034, a word from its title, a bundle or a plan.json');
-  return setHelp(outputOptions(command).action(runExplainCommand), {
+  return setHelp(addOutputOptions(command).action(runExplainCommand), {
     examples: {
       'plan explain': 'list all codes',
       'plan explain INV034': 'explain this code',

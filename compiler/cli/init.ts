@@ -10,8 +10,14 @@ import { escapeInvisible } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { setHelp } from './help.ts';
-import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
-import { progressLine } from './progress.ts';
+import {
+  addOutputOptions,
+  exitWithUsage,
+  type OutputOptions,
+  print,
+  printReport,
+} from './output.ts';
+import { createProgressLine } from './progress.ts';
 import { openPrompter } from './prompter.ts';
 
 interface InitOptions extends OutputOptions {
@@ -51,7 +57,7 @@ export function initCommand(): Command {
         'compare this inventory with the cluster instead of writing one',
       ).conflicts(['example', 'fromStack', 'cluster', 'out']),
     );
-  return setHelp(outputOptions(command).action(runInitCommand), {
+  return setHelp(addOutputOptions(command).action(runInitCommand), {
     examples: {
       'plan init --from http://host-1:3000 --from-stack stack.yaml':
         'combine the API with the stack file',
@@ -101,7 +107,7 @@ async function runInitCommand(options: InitOptions, command: Command): Promise<v
     exitWithUsage(command, '--cluster takes at most 40 lower-case letters, digits and hyphens');
   }
   const { compareInventory, initInventory } = await import('../init/init.ts');
-  const line = progressLine();
+  const line = createProgressLine();
   if (api !== null) line.show(`Querying ${api.url.origin}`);
   const writtenBy = `plan init ${getVersion()}`;
   const request = { api, hostsFile: fromHosts, stackFile: fromStack, cluster, out, writtenBy };
@@ -129,12 +135,12 @@ function isTextFormat({ json, format = 'text' }: OutputOptions): boolean {
 }
 
 async function promptForPlaceholders(draft: string): Promise<string> {
-  const { answerQuestions } = await import('../init/prompts.ts');
+  const { promptForMissingValues } = await import('../init/prompts.ts');
   const prompter = openPrompter();
   prompter.say(
     'Enter accepts the value in brackets. Ctrl-D skips the remaining questions, which you can answer in the file.',
   );
-  return answerQuestions(draft, prompter).finally(prompter.close);
+  return promptForMissingValues(draft, prompter).finally(prompter.close);
 }
 
 async function parseApiAccess(

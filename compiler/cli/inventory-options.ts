@@ -7,7 +7,7 @@ export interface InventoryOptions {
 }
 
 /** Creates a command that takes an inventory file and the option --lost. */
-export function inventoryCommand(name: string, description: string): Command {
+export function createInventoryCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
     .argument('<inventory>', 'inventory file in JSON (see: plan schema)')

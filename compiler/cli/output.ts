@@ -6,7 +6,7 @@ import type { Report } from '../diagnostics/result.ts';
 import { escapeInvisible } from '../text/characters.ts';
 import { maskUrlPasswords } from '../text/passwords.ts';
 import { pluralize } from '../text/pluralize.ts';
-import { colourOn } from './terminal.ts';
+import { shouldUseColour } from './terminal.ts';
 
 const formats = ['text', 'json', 'github', 'sarif'] as const;
 
@@ -16,7 +16,7 @@ export interface OutputOptions {
 }
 
 /** Adds the options --format and --json to a command. */
-export function outputOptions(command: Command): Command {
+export function addOutputOptions(command: Command): Command {
   return command
     .addOption(
       new Option('--format <format>', 'output format (default: text)').choices([...formats]),
@@ -91,7 +91,10 @@ async function printDiagnostics(
   const [first] = diagnostics;
   if (first === undefined) return;
   const { formatDiagnostics } = await import('../diagnostics/format.ts');
-  const form = { colour: colourOn(process.stderr), ...(sources === undefined ? {} : { sources }) };
+  const form = {
+    colour: shouldUseColour(process.stderr),
+    ...(sources === undefined ? {} : { sources }),
+  };
   const many = (severity: Diagnostic['severity']) =>
     all.filter((each) => each.severity === severity).length;
   const notes = many('note');

@@ -6,8 +6,8 @@ import type { Packed } from '../pack/pack.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { formatDeliveryCommands } from './delivery.ts';
 import { setHelp } from './help.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
-import { progressLine } from './progress.ts';
+import { addOutputOptions, type OutputOptions, print, printReport } from './output.ts';
+import { createProgressLine } from './progress.ts';
 
 interface PackOptions extends OutputOptions {
   readonly out?: string;
@@ -25,7 +25,7 @@ export function packCommand(): Command {
       '--user <name>',
       'SSH login for the printed commands, which use sudo unless it is root',
     );
-  return setHelp(outputOptions(command).action(runPackCommand), {
+  return setHelp(addOutputOptions(command).action(runPackCommand), {
     examples: {
       'plan pack recovery': 'write recovery-packed/CLUSTER-HOST.tar.gz for each host',
       'plan pack recovery --user admin': 'print commands that log in as admin',
@@ -38,7 +38,7 @@ export function packCommand(): Command {
 }
 
 async function runPackCommand(directory: string, options: PackOptions): Promise<void> {
-  const line = progressLine();
+  const line = createProgressLine();
   const { packBundle } = await import('../pack/pack.ts');
   const { out = null, sign: key = null } = options;
   let packed: Report<Packed>;

@@ -1,7 +1,7 @@
 // A progress line with elapsed time, shown only on a terminal.
 
 import ora from 'ora';
-import { canRewrite } from './terminal.ts';
+import { canRedrawLine } from './terminal.ts';
 
 export interface ProgressLine {
   readonly show: (doing: string) => void;
@@ -9,13 +9,13 @@ export interface ProgressLine {
 }
 
 /** Creates a progress line on standard error. Nothing is shown unless standard error is a terminal. */
-export function progressLine(): ProgressLine {
+export function createProgressLine(): ProgressLine {
   const began = performance.now();
   // Do not let the spinner hide the cursor or capture the keyboard. Ctrl-C must end plan at once, and ssh-keygen must
   // be able to ask for a passphrase.
   const spinner = ora({
     // Show nothing on a terminal that reports a width of 0, because ora would erase lines forever.
-    isSilent: !canRewrite(process.stderr) || process.stderr.columns === 0,
+    isSilent: !canRedrawLine(process.stderr) || process.stderr.columns === 0,
     isEnabled: true,
     hideCursor: false,
     discardStdin: false,

@@ -4,15 +4,15 @@ import type { Command } from 'commander';
 import type { QuorumReport } from '../pipeline/validate.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
-import { type InventoryOptions, inventoryCommand } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import { createInventoryCommand, type InventoryOptions } from './inventory-options.ts';
+import { addOutputOptions, type OutputOptions, print, printReport } from './output.ts';
 
 export function quorumCommand(): Command {
-  const command = inventoryCommand(
+  const command = createInventoryCommand(
     'quorum',
     'Show whether quorum survives the loss of hosts, or of each zone.',
   );
-  return setHelp(outputOptions(command).action(runQuorumCommand), {
+  return setHelp(addOutputOptions(command).action(runQuorumCommand), {
     examples: {
       'plan quorum inventory.json':
         'show how many server failures the cluster tolerates, and what the loss of each zone does',

@@ -3,15 +3,15 @@
 import { Command } from 'commander';
 import { hasErrors } from '../diagnostics/diagnostic.ts';
 import { reportCannotRun } from '../diagnostics/result.ts';
-import { inputName, logInput, readInputTexts } from '../io/read.ts';
+import { formatInputName, logInput, readInputTexts } from '../io/read.ts';
 import { setHelp } from './help.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import { addOutputOptions, type OutputOptions, print, printReport } from './output.ts';
 
 export function recordCommand(): Command {
   const command = new Command('record')
     .description("Merge the hosts' logs into a summary and a timeline.")
     .argument('<files...>', "plan-recovery/log from each host's data directory");
-  return setHelp(outputOptions(command).action(runRecordCommand), {
+  return setHelp(addOutputOptions(command).action(runRecordCommand), {
     examples: {
       'plan record host-1.log host-2.log > timeline.md': 'write a timeline for the post-mortem',
     },
@@ -29,7 +29,9 @@ async function runRecordCommand(files: readonly string[], options: OutputOptions
     await printReport(reportCannotRun(inputs.diagnostics), options);
     return;
   }
-  const read = files.map((file, index) => readRecord(inputs.texts[index] ?? '', inputName(file)));
+  const read = files.map((file, index) =>
+    readRecord(inputs.texts[index] ?? '', formatInputName(file)),
+  );
   const diagnostics = read.flatMap((each) => each.diagnostics);
   const failed = hasErrors(diagnostics);
   const result = failed ? null : buildTimeline(read.flatMap(({ entries }) => entries));

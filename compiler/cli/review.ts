@@ -3,7 +3,13 @@
 import { Command } from 'commander';
 import { setHelp } from './help.ts';
 import { parseSingleValue } from './inventory-options.ts';
-import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import {
+  addOutputOptions,
+  exitWithUsage,
+  type OutputOptions,
+  print,
+  printReport,
+} from './output.ts';
 
 interface ReviewOptions extends OutputOptions {
   readonly known?: string;
@@ -27,7 +33,7 @@ export function reviewCommand(): Command {
       parseSingleValue,
     )
     .option('--usual', 'only the changes and the code of the usual recovery');
-  return setHelp(outputOptions(command).action(runReviewCommand), {
+  return setHelp(addOutputOptions(command).action(runReviewCommand), {
     examples: {
       'plan review recovery': 'show every change that its scripts can make',
       'plan review recovery --usual': 'show only what the usual recovery changes',

@@ -3,16 +3,20 @@
 import type { Command } from 'commander';
 import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
-import { type InventoryOptions, inventoryCommand, strictOption } from './inventory-options.ts';
-import { type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import {
+  createInventoryCommand,
+  type InventoryOptions,
+  strictOption,
+} from './inventory-options.ts';
+import { addOutputOptions, type OutputOptions, print, printReport } from './output.ts';
 
 interface ValidateOptions extends OutputOptions, InventoryOptions {
   readonly strict?: true;
 }
 
 export function validateCommand(): Command {
-  const command = inventoryCommand('validate', 'Check an inventory without compiling it.');
-  return setHelp(outputOptions(command.option(...strictOption)).action(runValidateCommand), {
+  const command = createInventoryCommand('validate', 'Check an inventory without compiling it.');
+  return setHelp(addOutputOptions(command.option(...strictOption)).action(runValidateCommand), {
     examples: {
       'plan validate inventory.json': 'report all problems at once',
       'plan validate inventory.json --strict --format github':

@@ -6,7 +6,13 @@ import { bundleInput, readInputText } from '../io/read.ts';
 import type { Verified } from '../pack/verify.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { setHelp } from './help.ts';
-import { exitWithUsage, type OutputOptions, outputOptions, print, printReport } from './output.ts';
+import {
+  addOutputOptions,
+  exitWithUsage,
+  type OutputOptions,
+  print,
+  printReport,
+} from './output.ts';
 
 interface VerifyOptions extends OutputOptions {
   readonly digest?: string;
@@ -26,7 +32,7 @@ export function verifyCommand(): Command {
       'require a signature by a key in this file (see ssh-keygen)',
     )
     .option('--identity <name>', 'expected signer in the allowed signers file');
-  return setHelp(outputOptions(command).action(runVerifyCommand), {
+  return setHelp(addOutputOptions(command).action(runVerifyCommand), {
     examples: {
       'plan verify recovery-packed/acme-host-1.tar.gz': 'verify every checksum without unpacking',
       'plan verify recovery --digest 3f1d...': 'also check that this is the reviewed bundle',

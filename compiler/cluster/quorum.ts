@@ -109,7 +109,7 @@ export function chooseRecoveryHost(inventory: Choosable): RecoveryChoice | null 
 }
 
 /** Chooses the recovery host for plan.json. Before an incident, the host is null, unless the inventory names one. */
-export function planRecoveryHost(inventory: Choosable) {
+export function chooseRecoveryHostForPlan(inventory: Choosable) {
   if (hasHostStates(inventory) || inventory.recovery.host !== null)
     return chooseRecoveryHost(inventory);
   return {

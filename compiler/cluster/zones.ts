@@ -48,12 +48,12 @@ export function assessZones(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
 }
 
 /** Assesses the loss of each zone as if all hosts were up. */
-export function assessPlacement(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
+export function assessZonesWithAllHostsUp(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
   return assessZones(hosts.map((host) => ({ ...host, state: null })));
 }
 
 /** How many servers a cluster of this size can lose and keep quorum. No zone should have more servers than that. */
-export function countTolerated(servers: number): number {
+export function countTolerableFailures(servers: number): number {
   return servers - quorumSize(servers);
 }
 
@@ -84,7 +84,7 @@ export function proposePlacements(hosts: readonly PlacedHost[]): readonly Placem
 
 /** Works out how to spread `size` servers over the zones, so that quorum survives the loss of any one zone. */
 function placeServers(hosts: readonly PlacedHost[], size: number): Placement {
-  const limit = countTolerated(size);
+  const limit = countTolerableFailures(size);
   const zones: { readonly name: string | null; count: number }[] = listZones(hosts).map((name) => ({
     name,
     count: hosts.filter(({ mode, zone }) => mode === 'server' && zone === name).length,

@@ -72,7 +72,7 @@ export function hasErrors(diagnostics: readonly Diagnostic[]): boolean {
 }
 
 /** Turns every warning into an error. Notes stay notes. */
-export function promoteWarnings(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
+export function turnWarningsIntoErrors(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
   return diagnostics.map((each) =>
     each.severity === 'warning' ? { ...each, severity: 'error' } : each,
   );

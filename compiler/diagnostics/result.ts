@@ -1,7 +1,7 @@
 // How errors are returned: a function that can fail returns a Result, and a command ends with a
 // Report. Only bugs and unexpected system errors are thrown.
 
-import { type Diagnostic, hasErrors, promoteWarnings } from './diagnostic.ts';
+import { type Diagnostic, hasErrors, turnWarningsIntoErrors } from './diagnostic.ts';
 
 interface Diagnosed {
   readonly diagnostics: readonly Diagnostic[];
@@ -24,12 +24,12 @@ export function failBecause(reason: string): Result<never, Reason> {
 }
 
 /** With --strict, a result that has warnings is a failure. */
-export function applyStrict<Success extends Diagnosed>(
+export function failOnWarningsIfStrict<Success extends Diagnosed>(
   result: Result<Success>,
   strict: boolean,
 ): Result<Success> {
   if (!strict) return result;
-  const diagnostics = promoteWarnings(result.diagnostics);
+  const diagnostics = turnWarningsIntoErrors(result.diagnostics);
   return hasErrors(diagnostics) ? { ok: false, diagnostics } : result;
 }
 

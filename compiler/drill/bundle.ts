@@ -6,10 +6,10 @@ import { getFileBytes } from '../bundle/manifest.ts';
 import { isDirectory } from '../bundle/tree.ts';
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
-import { listEarlierPlanPaths } from '../earlier/bundles.ts';
+import { listPlanJsonPaths } from '../earlier/bundles.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { parseInventory } from '../inventory/parse.ts';
-import { inputName, readInputText } from '../io/read.ts';
+import { formatInputName, readInputText } from '../io/read.ts';
 import type { Entry } from '../pack/tar.ts';
 import { getRelease } from '../package/version.ts';
 import { emitBundle } from '../pipeline/assemble.ts';
@@ -40,7 +40,7 @@ export async function loadBundle(
 ): Promise<Result<DrillBundle>> {
   const loaded = isDirectory(`${path}/`) ? readBundle(path) : await compileBundle(path);
   if (!loaded.ok) return loaded;
-  const [planPath = 'plan.json'] = listEarlierPlanPaths(loaded.files.map((file) => file.path));
+  const [planPath = 'plan.json'] = listPlanJsonPaths(loaded.files.map((file) => file.path));
   const text = new TextDecoder().decode(loaded.files.find((file) => file.path === planPath)?.bytes);
   const read = readPlan(text, join(path, planPath));
   if (!read.ok) return read;
@@ -63,7 +63,7 @@ export async function loadBundle(
 async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'files'>>> {
   const input = await readInputText(path);
   if (!input.ok) return input;
-  const parsed = parseInventory(input.text, inputName(path));
+  const parsed = parseInventory(input.text, formatInputName(path));
   if (!parsed.ok) return parsed;
   const emitted = emitBundle(buildPlan(parsed.inventory), input.text, loadTemplates());
   return {

@@ -16,7 +16,7 @@ import {
   describeIncident,
   getBundleDirectory,
   type Situation,
-  stageDrill,
+  setUpDrill,
 } from './stage.ts';
 import { formatVerdict, hasPassed, judgeDrill, type Verdict } from './verdict.ts';
 import { readWorld } from './world.ts';
@@ -90,7 +90,7 @@ async function conductDrill(
       ? 'To keep the logs for plan record, start the drill with --logs DIRECTORY.\n'
       : '';
   print(`${opening}\n${hint}Building the cluster...\n\n`);
-  stageDrill(bundle, incident);
+  setUpDrill(bundle, incident);
   print(`${describeIncident(incident).join('\n')}\n`);
   if (play) {
     await playDrill(bundle, incident, print).catch((error: unknown) =>

@@ -1,6 +1,6 @@
 // Describes an incident, and applies it to the simulated cluster.
 
-import { changeWorld, runBesideWorld } from './world.ts';
+import { changeWorld, runOutsideSimulatedHosts } from './world.ts';
 
 /** What becomes of a host in the incident. `gone` means that it is retired without a replacement. */
 export type HostOutcome = 'alive' | 'returning' | 'replaced' | 'gone';
@@ -59,7 +59,7 @@ export const wasPartitioned = ({ replica }: Pick<Incident, 'replica'>): boolean 
  */
 export function prepareCluster({ hosts, hasRepository, replica }: Incident): void {
   const outcomes = hosts.map(({ id, outcome }) => `${id} ${outcome}\n`).join('');
-  runBesideWorld(
+  runOutsideSimulatedHosts(
     'while read -r id outcome; do echo "$outcome" >"$WORLD/state/host/$id/state"; done',
     [],
     outcomes,

@@ -2,7 +2,14 @@
 
 import type { Incident } from './incident.ts';
 import { findShellError } from './shell-errors.ts';
-import { drainLines, listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
+import {
+  listWorld,
+  type Result,
+  readAndClearLines,
+  readHost,
+  readLines,
+  readWorld,
+} from './world.ts';
 
 /** Thrown if a recovery breaks a safety rule, as opposed to an error in the simulation itself. */
 export class Finding extends Error {}
@@ -15,9 +22,9 @@ export class Finding extends Error {}
  * With injected faults (`wasDisturbed`), stopping a needed member is excused. Another member can then fail just after
  * the script has checked quorum.
  */
-export function checkViolations(wasDisturbed: boolean): void {
+export function checkNoSafetyViolation(wasDisturbed: boolean): void {
   const [violation] = ['unsupported', 'violations']
-    .flatMap(drainLines)
+    .flatMap(readAndClearLines)
     .filter((line) => !(wasDisturbed && line.startsWith('a voter that the quorum needs')));
   if (violation !== undefined) throw new Finding(violation);
 }
@@ -38,7 +45,7 @@ export function checkShellErrors(output: string): void {
 /**
  * Throws if a script refused to run, but had already changed something. Working copies in plan-recovery/ do not count.
  */
-export function checkRefusal({ status, calls }: Result): void {
+export function checkRefusalChangedNothing({ status, calls }: Result): void {
   if (![64, 69, 77, 78].includes(status)) return;
   // recover.sh runs several scripts, and only the last script has refused. Each script begins by taking the lock, so
   // check only the calls after the last `flock`.
@@ -68,7 +75,7 @@ export function checkQuorumReturned({ hosts }: Incident): void {
 }
 
 /** Throws if work remains, although the scripts have reported the recovery as finished. */
-export function checkFinished(incident: Incident, recoveryHost: string): void {
+export function checkNoWorkRemains(incident: Incident, recoveryHost: string): void {
   const problems = listUnfinishedWork(incident, recoveryHost);
   if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
 }
@@ -77,7 +84,7 @@ export function checkFinished(incident: Incident, recoveryHost: string): void {
  * Returns the incident with every retired host marked as `gone`. The operator may retire a host even if a replacement
  * machine is available, and that must not count as unfinished work.
  */
-export function excuseRetiredHosts(incident: Incident): Incident {
+export function markRetiredHostsGone(incident: Incident): Incident {
   const isRetired = (id: string) =>
     readWorld(`state/keys/${getCurrentCluster()}/plan-recovery%retired%${id}`) !== '';
   const hosts = incident.hosts.map((host) =>

@@ -6,11 +6,11 @@ import { checkShellErrors } from './invariants.ts';
 import { listRules, type Notes } from './operator/advice.ts';
 import { createAnswers, findAnswer } from './operator/answers.ts';
 import {
+  createRecoverStep,
   formatStep,
   getOption,
   operate,
   type Rule,
-  recoverOn,
   type Step,
 } from './operator/operator.ts';
 import { followPromotionAdvice } from './operator/promotion-advice.ts';
@@ -56,6 +56,6 @@ export async function playDrill(
   const rules = [settleHolds, ...listRules(notes)];
   await operate(
     { run: runStep, rules, maxCommands: 5 + 4 * incident.hosts.length },
-    recoverOn(incident.firstHost),
+    createRecoverStep(incident.firstHost),
   );
 }

@@ -48,7 +48,7 @@ function readInstances(): ReadonlyMap<string, string> {
  * Records which rows the incident itself has destroyed. Call this right after the incident. With `rejoin: guide`, the
  * recovery discards the other servers' disks, so their rows count as destroyed too.
  */
-export function openLedger({ hosts, firstHost, rejoin }: Incident): Ledger {
+export function startTrackingRows({ hosts, firstHost, rejoin }: Incident): Ledger {
   const kept = hosts
     .filter(({ id, mode }) => id === firstHost || mode === 'client' || rejoin !== 'guide')
     .filter(({ outcome }) => outcome === 'alive' || outcome === 'returning')
@@ -62,7 +62,7 @@ export function openLedger({ hosts, firstHost, rejoin }: Incident): Ledger {
   };
 }
 
-export function updateLedger(ledger: Ledger, commandLine: string, { output }: Result): void {
+export function trackRowWarnings(ledger: Ledger, commandLine: string, { output }: Result): void {
   ledger.wasHeld ||= /^Holding /mu.test(output);
   ledger.hasForcedPromotion ||= commandLine.includes('--promote');
   for (const [line] of output.matchAll(/^(?:Data loss: Commits|At risk: any commit) .*/gmu)) {
@@ -71,7 +71,7 @@ export function updateLedger(ledger: Ledger, commandLine: string, { output }: Re
 }
 
 /** Throws if the scripts report the database as `ok`, although the node's instances have different rows. */
-export function checkVerdict({ output }: Result): void {
+export function checkOkMeansEqualRows({ output }: Result): void {
   const instances = readInstances();
   if (!/^app +ok /mu.test(output) || instances.size === 0) return;
   const copies = new Set([...instances.values()].map((host) => readRows(host).join()));

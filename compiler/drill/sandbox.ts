@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { listFiles } from '../bundle/tree.ts';
 import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
 import { shell } from '../io/process.ts';
-import { type Entry, endOfArchive, entryBlocks } from '../pack/tar.ts';
+import { type Entry, encodeTarEntry, endOfArchive } from '../pack/tar.ts';
 import { packageRoot } from '../package/root.ts';
-import { connectWorld, runBesideWorld } from './world.ts';
+import { connectWorld, runOutsideSimulatedHosts } from './world.ts';
 
 const sources = fileURLToPath(new URL('compiler/drill/world/', packageRoot));
 
@@ -99,11 +99,11 @@ export function installWorld(): void {
       bytes: readFileSync(join(sources, path)),
     })),
   );
-  runBesideWorld('source "$WORLD_HOME/suite.bash"; create_suite');
+  runOutsideSimulatedHosts('source "$WORLD_HOME/suite.bash"; create_suite');
 }
 
 /** Copies files into a directory of the sandbox. */
 export function copyIn(directory: string, files: readonly Entry[]): void {
-  const archive = Buffer.concat([...files.map(entryBlocks), endOfArchive]);
-  runBesideWorld('mkdir -p "$1"; tar -x -C "$1"', [directory], archive);
+  const archive = Buffer.concat([...files.map(encodeTarEntry), endOfArchive]);
+  runOutsideSimulatedHosts('mkdir -p "$1"; tar -x -C "$1"', [directory], archive);
 }

@@ -4,7 +4,7 @@ import { shell as start } from '../io/process.ts';
 import type { Incident } from './incident.ts';
 import { isServing } from './invariants.ts';
 import { describeIncident } from './stage.ts';
-import { beginCommand, buildCommand, changeWorld, drainLines, readHost } from './world.ts';
+import { beginCommand, buildCommand, changeWorld, readAndClearLines, readHost } from './world.ts';
 
 const help = `Start with bash triage.sh, then run bash recover.sh and follow its advice.
 Of Docker, systemd and Postgres, only what the scripts use is simulated. Type each of these on a line of its own:
@@ -77,7 +77,7 @@ function runShell(host: string, directory: string): readonly string[] {
     '/drill/bin/script --quiet --command "exec bash --rcfile $WORLD_HOME/bashrc.bash" --append "$WORLD/screen"';
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" SHELL=/bin/bash TERM="$2" DRILL_DIRECTORY="$3" ${shell}`;
   start({ sync: true, stdio: 'inherit' })`${buildCommand(code, host, terminal, directory)}`;
-  return drainLines('request').flatMap((line) => line.split(/[ ,]+/u));
+  return readAndClearLines('request').flatMap((line) => line.split(/[ ,]+/u));
 }
 
 function describeHost(host: string): string {

@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import type { Host } from '../cluster/hosts.ts';
-import { findEarlierBackupScript } from '../earlier/bundles.ts';
+import { findOldReleaseBackupScript } from '../earlier/bundles.ts';
 import { packageRoot } from '../package/root.ts';
 import { serializePlan } from '../pipeline/assemble.ts';
 import type { Plan } from '../plan/ir.ts';
@@ -18,11 +18,11 @@ import {
 import { copyIn, installWorld } from './sandbox.ts';
 import {
   changeWorld,
-  drainLines,
   listWorld,
+  readAndClearLines,
   readHost,
-  runBesideWorld,
   runOnHost,
+  runOutsideSimulatedHosts,
 } from './world.ts';
 
 export type Situation = 'return' | 'destroyed' | 'backup' | 'partition';
@@ -105,7 +105,7 @@ function placeReplica(
 }
 
 /** Builds the simulated cluster, installs the bundle on it, and causes the incident. */
-export function stageDrill({ files, plan }: DrillBundle, incident: Incident): void {
+export function setUpDrill({ files, plan }: DrillBundle, incident: Incident): void {
   const directory = getBundleDirectory(plan);
   installWorld();
   copyIn('/drill/bundle', files);
@@ -114,7 +114,7 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
     ...host,
     state: host.state ?? ('alive' as const),
   }));
-  runBesideWorld(
+  runOutsideSimulatedHosts(
     'cat >/drill/plan.json',
     [],
     serializePlan({
@@ -126,9 +126,9 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
   changeWorld(`source "$WORLD_HOME/drill.bash"; build_drill /drill/plan.json ${directory}`);
   if (incident.orchestrator === 'systemd') installStartGuards();
   prepareCluster(incident);
-  drainLines('dropped-hosts'); // adding the replica has renumbered the nodes
+  readAndClearLines('dropped-hosts'); // adding the replica has renumbered the nodes
   if (incident.condition === 'damaged') {
-    const earlier = findEarlierBackupScript(
+    const earlier = findOldReleaseBackupScript(
       files.map(({ path }) => path),
       incident.firstHost,
     );
@@ -146,7 +146,7 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
  */
 function installStartGuards(): void {
   const source = new URL('templates/functions/04-service/systemd/start-guard.sh', packageRoot);
-  runBesideWorld('cat >/drill/start-guard.sh', [], readFileSync(source));
+  runOutsideSimulatedHosts('cat >/drill/start-guard.sh', [], readFileSync(source));
   changeWorld('source "$WORLD_HOME/drill.bash"; install_start_guards /drill/start-guard.sh');
 }
 

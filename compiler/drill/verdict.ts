@@ -2,7 +2,12 @@
 
 import { pluralize } from '../text/pluralize.ts';
 import { type Incident, wasPartitioned } from './incident.ts';
-import { excuseRetiredHosts, isServing, listLostWrites, listUnfinishedWork } from './invariants.ts';
+import {
+  isServing,
+  listLostWrites,
+  listUnfinishedWork,
+  markRetiredHostsGone,
+} from './invariants.ts';
 import { listMissingRows, listPartitionViolations, readSetAsideRows } from './rows.ts';
 import { changeWorld, readLines, readWorld } from './world.ts';
 
@@ -35,7 +40,7 @@ export function judgeDrill(incident: Incident): Verdict {
   return {
     unfinished: [
       ...(hasQuorum
-        ? listUnfinishedWork(excuseRetiredHosts(incident), firstHost)
+        ? listUnfinishedWork(markRetiredHostsGone(incident), firstHost)
         : ['etcd has no quorum']),
       ...(hasDatabase ? [] : ['database app no longer exists']),
       ...(rows === null ? ['app:n1 has no primary'] : []),

@@ -57,9 +57,9 @@ export function readLines(path: string): readonly string[] {
 }
 
 /** Reads the lines of a file, and empties it. */
-export function drainLines(path: string): readonly string[] {
+export function readAndClearLines(path: string): readonly string[] {
   const lines = readLines(path);
-  if (lines.length > 0) runBesideWorld('rm -- "$WORLD/$1"', [path]);
+  if (lines.length > 0) runOutsideSimulatedHosts('rm -- "$WORLD/$1"', [path]);
   return lines;
 }
 
@@ -69,7 +69,7 @@ export function listWorld(path: string): readonly string[] {
 }
 
 export function writeWorld(path: string, text: string): void {
-  runBesideWorld('echo "$2" >"$WORLD/$1"', [path, text]);
+  runOutsideSimulatedHosts('echo "$2" >"$WORLD/$1"', [path, text]);
 }
 
 /** Reads one property of a simulated host, such as `power` or `addresses`. */
@@ -78,7 +78,7 @@ export function readHost(host: string, name: string): string {
 }
 
 /** Runs bash code in the simulation's namespaces, outside any simulated host. Throws if the code fails. */
-export function runBesideWorld(
+export function runOutsideSimulatedHosts(
   code: string,
   parameters: readonly string[] = [],
   input: Buffer | string = '',
@@ -90,7 +90,9 @@ export function runBesideWorld(
 
 /** Changes the simulated cluster by running bash code, which can call the functions in world/model/. */
 export function changeWorld(code: string): void {
-  runBesideWorld(`PATH="$WORLD_SUITE/tools:$PATH"; source "$WORLD_HOME/outside.bash"; ${code}`);
+  runOutsideSimulatedHosts(
+    `PATH="$WORLD_SUITE/tools:$PATH"; source "$WORLD_HOME/outside.bash"; ${code}`,
+  );
 }
 
 /** Runs a shell command as root on a simulated host. */

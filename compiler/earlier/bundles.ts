@@ -3,7 +3,7 @@
 
 import { compareIds } from '../cluster/hosts.ts';
 import { asRecord } from '../io/json.ts';
-import { readEarlierName } from './names.ts';
+import { parseOldScriptName } from './names.ts';
 
 /** Maps each script path to the host that it runs on. */
 type ScriptHosts = ReadonlyMap<string, string>;
@@ -15,7 +15,7 @@ type Plans = ReadonlyMap<string, unknown>;
  * Returns the paths that name a plan.json, sorted by host. Bundles of earlier releases have one in each recovery host's
  * folder, and current bundles have one at the top.
  */
-export function listEarlierPlanPaths(paths: Iterable<string>): readonly string[] {
+export function listPlanJsonPaths(paths: Iterable<string>): readonly string[] {
   return [...paths].filter((path) => /^(?:[^/]+\/)?plan\.json$/u.test(path)).sort(compareIds);
 }
 
@@ -23,7 +23,7 @@ export function listEarlierPlanPaths(paths: Iterable<string>): readonly string[]
  * Maps each script in a bundle of an earlier release to its host. The formats of plan.json nest their scripts
  * differently, so this searches for any object with a `path` and a `host`.
  */
-export function mapEarlierScripts(plans: Plans): ScriptHosts {
+export function mapOldReleaseScriptsToHosts(plans: Plans): ScriptHosts {
   const hosts = new Map<string, string>();
   const search = (value: unknown, folder: string): void => {
     if (typeof value !== 'object' || value === null) return;
@@ -45,7 +45,7 @@ const planDocument =
  * Maps each file in a bundle of an earlier release to the archives that contain it. That bundle's own review.sh applies
  * the same rule.
  */
-export function mapEarlierHolders(paths: readonly string[], scripts: ScriptHosts) {
+export function mapOldReleaseFilesToArchives(paths: readonly string[], scripts: ScriptHosts) {
   // Releases without REVIEW.html expect every document on every host.
   const isDivided = paths.includes('REVIEW.html');
   const getHolder = (path: string) => {
@@ -64,7 +64,7 @@ export function mapEarlierHolders(paths: readonly string[], scripts: ScriptHosts
  * Picks one script of each kind from a bundle of an earlier release, for `plan review`. Such a bundle has a plan.json
  * for each recovery host. This uses the plan.json of the first recovery host whose scripts are present.
  */
-export function selectEarlierExamples(
+export function selectOldReleaseExamples(
   plans: Plans,
   present: readonly string[],
   omitted: ScriptHosts,
@@ -86,11 +86,11 @@ export function selectEarlierExamples(
 }
 
 /** Returns the path of a host's backup script in a bundle of an earlier release. */
-export function findEarlierBackupScript(
+export function findOldReleaseBackupScript(
   paths: readonly string[],
   host: string,
 ): string | undefined {
   return paths.find(
-    (path) => readEarlierName(path)?.role === 'snapshot' && path.endsWith(`-on-${host}.sh`),
+    (path) => parseOldScriptName(path)?.role === 'snapshot' && path.endsWith(`-on-${host}.sh`),
   );
 }

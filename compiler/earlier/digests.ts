@@ -13,7 +13,7 @@ export function readInventoryDigests(plan: string): readonly string[] {
  * Hashes a script's own code as earlier releases did. The hash ignores the inventory's digests, and the line numbers in
  * the script's list of changes.
  */
-export function digestEarlierCode(code: string, inventory: readonly string[]): string {
+export function digestCodeAsOldReleases(code: string, inventory: readonly string[]): string {
   const masked = maskDigests(
     code.replace(/(?<=^readonly PLAN_FAMILY=')[0-9a-f]{8}(?='$)/mu, '00000000'),
     inventory,

@@ -36,7 +36,7 @@ const words = Object.keys(roleOfWord) as readonly (keyof typeof roleOfWord)[];
  * name such as `remove-A-on-B` is ambiguous if a host ID contains `-on-`. The known IDs in `hosts` are therefore tried
  * first.
  */
-export function readEarlierName(path: string, hosts: readonly string[] = []) {
+export function parseOldScriptName(path: string, hosts: readonly string[] = []) {
   const name = path.replace(/^(?:.*\/)?(?:\d+-)?|\.sh$/gu, '');
   const word = words.find((each) => name.startsWith(`${each}-`));
   if (word === undefined || !name.includes('-on-')) return undefined;
@@ -50,14 +50,14 @@ export function readEarlierName(path: string, hosts: readonly string[] = []) {
  * Parses the script names in a log of an earlier release. A name with two hosts can be ambiguous, so the host IDs are
  * first collected from the names with only one host.
  */
-export function readEarlierLogNames(names: readonly string[]) {
+export function parseOldScriptNamesInLog(names: readonly string[]) {
   const hosts = names
-    .map((name) => readEarlierName(name))
+    .map((name) => parseOldScriptName(name))
     .flatMap((each) => (each?.target === null ? each.host : []));
   return new Map(
     names.map((name) => {
       const unknown = { role: '', host: name.replace(/^.*-on-|\.sh$/gu, ''), target: null };
-      return [name, readEarlierName(name, hosts) ?? unknown] as const;
+      return [name, parseOldScriptName(name, hosts) ?? unknown] as const;
     }),
   );
 }

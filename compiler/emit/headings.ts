@@ -61,7 +61,7 @@ export function formatContents(chapters: readonly Chapter<unknown>[]): string {
 }
 
 /** Parses the functions of a script, each with the headings that name its library folder and source file. */
-export function parseHeadedFunctions(
+export function parseFunctionsWithHeadings(
   source: string,
 ): readonly (Headings & { readonly definition: BashFunction })[] {
   const found = [...source.matchAll(heading)].map(({ 0: text, index }) => ({

@@ -37,7 +37,7 @@ export function loadLibraryModules(): readonly LibraryModule[] {
  * Loads the functions that only triage.sh and watch.sh use. Their heading gets `number`, which follows those of the
  * library's folders.
  */
-export function loadMonitoring(number: number): string {
+export function loadMonitoringFunctions(number: number): string {
   const paths = ['triage', 'watch']
     .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
     .filter((path) => path.endsWith('.sh'));

@@ -2,7 +2,7 @@
 
 import type { Plan } from '../plan/ir.ts';
 import { renderHtml } from './render.ts';
-import { buildPolicy, convertPage } from './runbook/page.ts';
+import { buildContentSecurityPolicy, convertPage } from './runbook/page.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
@@ -25,7 +25,7 @@ function renderPage(markdown: string, templates: Templates): string {
   return renderHtml(templates.manualPage, {
     title: /^# (.*)/u.exec(markdown)?.[1] ?? '',
     style,
-    policy: buildPolicy(style),
+    policy: buildContentSecurityPolicy(style),
     body: { html: convertPage(markdown) },
   });
 }

@@ -6,7 +6,7 @@ import {
   type Chapter,
   type Headings,
   joinUnderHeadings,
-  parseHeadedFunctions,
+  parseFunctionsWithHeadings,
   removeHeadings,
 } from './headings.ts';
 import { quotedValue } from './templates.ts';
@@ -56,7 +56,7 @@ export const isRecoveryScript = memoizeLast((text) =>
 );
 
 /** Returns the part of a script before the shared functions. The inventory affects only this part. */
-export function getGeneratedSection(text: string): string {
+export function getTextBeforeSharedFunctions(text: string): string {
   const end = text.search(markers.functions);
   return end < 0 ? text : text.slice(0, end);
 }
@@ -70,7 +70,7 @@ export function splitScript(text: string): ScriptParts {
     const { functions, rest } = splitStandaloneScript(text);
     return { main: rest, functions, runtime: '' };
   }
-  const generated = getGeneratedSection(text);
+  const generated = getTextBeforeSharedFunctions(text);
   const { rest, ...shared } = splitSharedSections(text.slice(generated.length));
   return { main: generated + rest, ...shared };
 }
@@ -111,7 +111,7 @@ const splitSharedSections = memoize((text) => {
 
 /** Separates the top-level functions from the remaining lines. */
 export function extractFunctions(text: string) {
-  const functions = parseHeadedFunctions(text).map(
+  const functions = parseFunctionsWithHeadings(text).map(
     ({ definition: { name, text }, ...headings }): ScriptFunction => ({ name, text, ...headings }),
   );
   return { functions, rest: removeFunctions(text, functions) };
@@ -157,7 +157,7 @@ export interface ScriptSummary {
 
 /** Reads a script's title, its irreversible effects, and the steps of pgEdge's recovery guide that it performs. */
 export function summarizeScript(script: string): ScriptSummary {
-  const text = getGeneratedSection(script);
+  const text = getTextBeforeSharedFunctions(script);
   const [, title = ''] =
     /^# \S+: (.*?)(?: \((?:guide,|phases?|steps?) [^)]*\))?$/mu.exec(text) ?? [];
   const [, lasting = ''] = /^# Cannot be undone: (.*)$/mu.exec(text) ?? [];

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import type { Role } from '../plan/ir.ts';
 import { getJobName, roles } from '../plan/jobs.ts';
-import { loadLibraryModules, loadMonitoring } from './library.ts';
+import { loadLibraryModules, loadMonitoringFunctions } from './library.ts';
 
 export type Templates = ReturnType<typeof loadTemplates>;
 
@@ -44,7 +44,7 @@ export function loadTemplates() {
     triage: read('triage.sh.hbs'),
     watch: read('watch.sh.hbs'),
     /** The functions that only triage.sh and watch.sh call. */
-    monitoringLibrary: loadMonitoring(modules.length + 1),
+    monitoringLibrary: loadMonitoringFunctions(modules.length + 1),
     alerts: read('alerts.yml.hbs'),
     /** The jq programs of triage.sh. */
     evidence: [

@@ -1,7 +1,7 @@
 // Finds the usual path of a script: the functions that it reaches without entering a branch under a `# Rarely:`
 // comment.
 
-import { getOutline, listNames } from '../bash/functions.ts';
+import { getOutline, listReferencedNames } from '../bash/functions.ts';
 import type { Outline } from '../bash/syntax.ts';
 import { memoize } from '../text/memoize.ts';
 import { readCondition } from './changes/collect.ts';
@@ -34,7 +34,9 @@ export const listConditionalNodes = memoize((code): readonly ConditionalNode[] =
  */
 const listPossibleCalls = memoize((code) =>
   listConditionalNodes(code).flatMap(({ node, conditions }) =>
-    node.kind === 'word' ? listNames(node.text).map((name) => ({ name, conditions })) : [],
+    node.kind === 'word'
+      ? listReferencedNames(node.text).map((name) => ({ name, conditions }))
+      : [],
   ),
 );
 

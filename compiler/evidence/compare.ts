@@ -55,7 +55,7 @@ const comparisonObject = z.object({
 export type Comparison = z.output<typeof comparisonObject>;
 
 /** Compares the hosts' triage reports, and recommends a recovery host. Throws only if the jq program has a bug. */
-export async function compareEvidence(request: ComparisonRequest): Promise<Comparison> {
+export async function compareTriageReports(request: ComparisonRequest): Promise<Comparison> {
   const jq = await loadJq();
   const { stdout, stderr, exitCode } = jq.raw(
     JSON.stringify(request.files.map(parseTriageReport)),

@@ -15,8 +15,8 @@ import {
 } from '../diagnostics/result.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { inventorySchema } from '../inventory/schema.ts';
-import { isOpenQuestion } from '../inventory/unanswered.ts';
-import { getErrorCode, getErrorMessage, inputName, readInputText } from '../io/read.ts';
+import { isAboutPlaceholder } from '../inventory/unanswered.ts';
+import { formatInputName, getErrorCode, getErrorMessage, readInputText } from '../io/read.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 import { type Access, readApiFacts } from './api.ts';
 import { compareWithCluster } from './changes.ts';
@@ -76,8 +76,8 @@ export async function initInventory(
       ? exampleInventory
       : await complete(`${JSON.stringify(inventory, null, 2)}\n`);
   const parsed = parseInventory(text, out);
-  const questions = parsed.diagnostics.filter(isOpenQuestion);
-  const diagnostics = parsed.diagnostics.filter((each) => !isOpenQuestion(each));
+  const questions = parsed.diagnostics.filter(isAboutPlaceholder);
+  const diagnostics = parsed.diagnostics.filter((each) => !isAboutPlaceholder(each));
   try {
     createFile(out, text);
   } catch (error) {
@@ -100,7 +100,7 @@ export async function compareInventory(
   const input = await readInputText(given);
   if (!input.ok) return reportCannotRun(input.diagnostics);
   const { text } = input;
-  const file = inputName(given);
+  const file = formatInputName(given);
   const parsed = parseInventory(text, file);
   const sources = new Map([[file, text]]);
   if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
@@ -137,7 +137,7 @@ async function readSourceFile(
   sources: Map<string, string>,
   read: (text: string, file: string) => Source,
 ): Promise<Source> {
-  const file = inputName(given);
+  const file = formatInputName(given);
   const input = await readInputText(given);
   if (!input.ok) return input;
   sources.set(file, input.text);

@@ -24,7 +24,7 @@ interface Question {
 }
 
 /** Prompts for each placeholder, and returns the inventory with the answers. A skipped placeholder is kept. */
-export async function answerQuestions(draft: string, prompter: Prompter): Promise<string> {
+export async function promptForMissingValues(draft: string, prompter: Prompter): Promise<string> {
   let text = draft;
   for (const question of listQuestions(JSON.parse(draft))) {
     const answered = await askUntilValid(text, question, prompter);

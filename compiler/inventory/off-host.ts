@@ -9,7 +9,7 @@ import type { Inventory } from './schema.ts';
  * Returns the host or remote of a backup target, or null for a local path. rsync and rclone treat a target as remote
  * only if it has a colon before any slash.
  */
-export function getRemote(target: string): string | null {
+export function getBackupTargetHost(target: string): string | null {
   const match = /^(?:[^/:@]*@)?(?:\[([^\]]+)\]|([^/:]+)):/u.exec(target);
   return match?.[1] ?? match?.[2] ?? null;
 }
@@ -17,13 +17,13 @@ export function getRemote(target: string): string | null {
 /**
  * If an rsync target points at one of `hosts` or at localhost, returns the target's host name. Otherwise returns null.
  */
-export function findOwnHost(
+export function findTargetAmongHosts(
   {
     hosts,
   }: { readonly hosts: readonly { readonly id: string; readonly addresses: readonly string[] }[] },
   target: string,
 ): string | null {
-  const remote = getRemote(target.replace(/^rsync:\/\/([^/]+)/u, '$1:')) ?? '';
+  const remote = getBackupTargetHost(target.replace(/^rsync:\/\/([^/]+)/u, '$1:')) ?? '';
   const loopback = ['localhost', '127.0.0.1', '::1'];
   const names = [...loopback, ...hosts.flatMap(({ id, addresses }) => [id, ...addresses])];
   return names.includes(canonicalAddress(remote) ?? remote) ? remote : null;
@@ -36,7 +36,7 @@ export function checkOffHostCopy(
 ): readonly Diagnostic[] {
   const { rsync, rclone } = inventory.before;
   const hosts = inventory.hosts.filter(({ mode }) => mode === 'server');
-  const server = findOwnHost({ hosts }, rsync ?? '');
+  const server = findTargetAmongHosts({ hosts }, rsync ?? '');
   if (rclone !== null || (rsync !== null && server === null)) return [];
   const found =
     server === null

@@ -26,7 +26,7 @@ export function fitsPathLimits(path: string): boolean {
   );
 }
 
-export function fitsSocket(path: string): boolean {
+export function fitsSocketPathLimit(path: string): boolean {
   return Buffer.byteLength(path) <= longestSocket;
 }
 

@@ -5,7 +5,7 @@ import { type Host, hostMode, hostState, retired, type ValueOf } from '../cluste
 import type { Code } from '../diagnostics/codes.ts';
 import { escapeControls } from '../text/characters.ts';
 import { canonicalAddress, parseLegacyAddress } from './address.ts';
-import { absolutePath, deepPath, fitsPathLimits, fitsSocket, searchPath } from './path.ts';
+import { absolutePath, deepPath, fitsPathLimits, fitsSocketPathLimit, searchPath } from './path.ts';
 import { isAgeRecipient, recipientPattern } from './recipient.ts';
 
 /** A validated, read-only inventory. Defaults are filled in, and hosts are sorted with the servers first. */
@@ -330,13 +330,13 @@ export const swarmObject = defineStrictObject({
   dockerSocket: defineStringField(
     'INV010',
     (value) =>
-      fitsSocket(value) ? pathSyntax : 'the path of a socket, which has at most 107 bytes',
+      fitsSocketPathLimit(value) ? pathSyntax : 'the path of a socket, which has at most 107 bytes',
     absolutePath,
     {
       description: 'Docker socket on every host. Scripts ignore DOCKER_HOST and Docker contexts.',
       examples: ['/var/run/docker.sock'],
     },
-    (value) => fitsSocket(value) && createPathCheck(absolutePath)(value),
+    (value) => fitsSocketPathLimit(value) && createPathCheck(absolutePath)(value),
   ).default('/var/run/docker.sock'),
 })
   .prefault({})
@@ -466,7 +466,7 @@ export const recoveryObject = defineStrictObject({
     .default('rolling')
     .meta({
       description:
-        'How the verify script restarts the Control Plane on Swarm: the servers with a start guard and then the recovery host, all hosts at once, or only the servers with a start guard.',
+        'How the verify script restarts the Control Plane on Swarm. rolling: the servers with a start guard, then the recovery host. all-at-once: all hosts together. none: only the servers with a start guard.',
       examples: ['rolling'],
     }),
   repairRows: z
@@ -484,7 +484,7 @@ export const recoveryObject = defineStrictObject({
     .optional()
     .meta({
       description:
-        'Zones whose loss is known to lose quorum, and that get no warning for it. No script depends on it.',
+        'Suppresses the warning that losing one of these zones loses quorum. No script depends on this setting.',
       default: omittedDefaults.recovery.acceptZoneLoss,
       examples: [['frankfurt']],
     }),

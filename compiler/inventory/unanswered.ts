@@ -25,7 +25,7 @@ export function skipOptionalQuestions(document: JsonDocument, file: string): rea
     const position = document.locate(isList ? [section, key, 0] : [section, key]);
     return createDiagnostic('INV063', [file, position], {
       what: `${section}.${key}${isList ? '[0]' : ''} is not answered yet`,
-      why: 'It is optional, and stays unset until then.',
+      why: 'The setting is optional, and stays unset until you answer.',
       remedy: `Answer it: ${how}`,
     });
   });
@@ -42,6 +42,6 @@ function hasOffHostTarget({ rsync, rclone }: Readonly<Record<string, unknown>>):
 }
 
 /** Whether a diagnostic is about a placeholder, required or optional. */
-export function isOpenQuestion({ code }: Diagnostic): boolean {
+export function isAboutPlaceholder({ code }: Diagnostic): boolean {
   return code === 'INV061' || code === 'INV063';
 }

@@ -2,8 +2,8 @@
 
 import { quorumSize } from '../cluster/quorum.ts';
 import {
-  assessPlacement,
-  countTolerated,
+  assessZonesWithAllHostsUp,
+  countTolerableFailures,
   listHostsWithoutZone,
   listZones,
   type PlacedHost,
@@ -12,7 +12,7 @@ import {
 } from '../cluster/zones.ts';
 import type { Diagnostic } from '../diagnostics/diagnostic.ts';
 import { pluralize } from '../text/pluralize.ts';
-import { findOwnHost, getRemote } from './off-host.ts';
+import { findTargetAmongHosts, getBackupTargetHost } from './off-host.ts';
 
 export interface ZonedCluster {
   readonly hosts: readonly (PlacedHost & { readonly addresses: readonly string[] })[];
@@ -51,7 +51,7 @@ function describeMissingZones({ hosts }: ZonedCluster): readonly ZoneRisk[] {
       code: 'INV068',
       host,
       what: `only some hosts have a zone: it is missing from ${missing.slice(0, 8).join(', ')}${more}`,
-      why: `--lost ZONE leaves such a host out${hasServer ? ', and plan cannot tell which zone takes such a server with it' : ''}.`,
+      why: `--lost ZONE never selects a host without a zone${hasServer ? ', and plan cannot tell whether such a server survives the loss of a zone' : ''}.`,
       remedy: 'Set "zone" on every host.',
     },
   ];
@@ -62,7 +62,7 @@ function describeQuorumRisk(
   accepted: readonly string[],
 ): readonly ZoneRisk[] {
   const servers = hosts.filter(({ mode }) => mode === 'server');
-  const fatal = assessPlacement(hosts).filter(
+  const fatal = assessZonesWithAllHostsUp(hosts).filter(
     ({ verdict, zone }) => verdict === 'lost' && !accepted.includes(zone),
   );
   const [first] = fatal;
@@ -76,7 +76,7 @@ function describeQuorumRisk(
       zones === 2 &&
       'Two zones can never be safe: one of them always has at least half of the servers, and quorum needs more than half.',
   ];
-  const limit = Math.max(1, countTolerated(servers.length));
+  const limit = Math.max(1, countTolerableFailures(servers.length));
   return [
     {
       code: 'INV069',
@@ -108,20 +108,20 @@ function describePlacement({ from, to, newZones, counts }: Placement): string {
  * Returns the zone that holds every backup, or null if no single zone does. Every server keeps its own backups, so such
  * a zone must contain all servers. `isCertain` is false if backups also go to a target whose zone is unknown.
  */
-export function findBackupZone({ hosts, before: { rsync, rclone } }: ZonedCluster) {
+export function findZoneWithAllBackups({ hosts, before: { rsync, rclone } }: ZonedCluster) {
   const servers = hosts.filter(({ mode }) => mode === 'server');
   const zone = servers[0]?.zone;
   if (!zone || servers.some((host) => host.zone !== zone)) return null;
   const isCopiedTo = (isWanted: (host: PlacedHost) => boolean) =>
-    rsync !== null && findOwnHost({ hosts: hosts.filter(isWanted) }, rsync) !== null;
+    rsync !== null && findTargetAmongHosts({ hosts: hosts.filter(isWanted) }, rsync) !== null;
   const isInside = isCopiedTo((host) => host.zone === zone);
   if (!isInside && isCopiedTo((host) => Boolean(host.zone))) return null;
   const targets = [isInside ? null : rsync, rclone];
-  return { zone, isCertain: targets.every((target) => getRemote(target ?? '') === null) };
+  return { zone, isCertain: targets.every((target) => getBackupTargetHost(target ?? '') === null) };
 }
 
 function describeBackupRisk(cluster: ZonedCluster): readonly ZoneRisk[] {
-  const found = findBackupZone(cluster);
+  const found = findZoneWithAllBackups(cluster);
   if (!found?.isCertain) return [];
   const targets = [cluster.before.rsync, cluster.before.rclone];
   const mayBeShare = targets.some((target) => target?.startsWith('/'));

@@ -48,7 +48,7 @@ type Text = Result<{ text: string }>;
 
 const standardInput = '<stdin>';
 
-export function inputName(file: string): string {
+export function formatInputName(file: string): string {
   return file === '-' ? standardInput : file;
 }
 
@@ -183,7 +183,7 @@ function decodeText(file: string, bytes: Buffer, { mayBeDamaged }: InputKind): T
 }
 
 function failAsUnreadable(given: string, reason: string): Result<never> {
-  const file = inputName(given);
+  const file = formatInputName(given);
   return fail(
     createDiagnostic('BUN001', file, {
       what: `${truncate(file)} cannot be read: ${reason}`,

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { gzipSync } from 'fflate';
 import { memoize } from '../text/memoize.ts';
-import { type Entry, endOfArchive, entryBlocks } from './tar.ts';
+import { type Entry, encodeTarEntry, endOfArchive } from './tar.ts';
 
 export interface Written {
   readonly sha256: string;
@@ -36,7 +36,7 @@ const smallestShared = 2048;
 export function createCompressor(): (entry: Entry) => CompressedEntry {
   const compressShared = memoize((text) => compress(Buffer.from(text, 'latin1')));
   return (entry) => {
-    const blocks = entryBlocks(entry);
+    const blocks = encodeTarEntry(entry);
     if (!entry.path.endsWith('.sh')) return [compress(blocks)];
     const members: Uint8Array[] = [];
     let done = 0;

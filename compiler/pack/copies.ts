@@ -1,6 +1,11 @@
 // Checks that all copies of a shared function in a bundle are identical, because reviewers read only one of them.
 
-import { extractFunctions, getGeneratedSection, runtimeName, splitScript } from '../emit/parts.ts';
+import {
+  extractFunctions,
+  getTextBeforeSharedFunctions,
+  runtimeName,
+  splitScript,
+} from '../emit/parts.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getScriptRole } from '../plan/jobs.ts';
 
@@ -19,7 +24,7 @@ export type SharedCodeIndex = Map<string, Variant>;
 
 /** Adds a script to the group of scripts that have the same shared functions and runtime. */
 export function indexSharedCode(index: SharedCodeIndex, path: string, script: string): void {
-  const code = script.slice(getGeneratedSection(script).length);
+  const code = script.slice(getTextBeforeSharedFunctions(script).length);
   const variant = index.get(code) ?? { script, paths: [] };
   index.set(code, variant);
   variant.paths.push(path);

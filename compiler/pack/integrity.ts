@@ -2,7 +2,12 @@
 // complete, or come from one host's archive. review.sh makes the same checks on a host.
 
 import * as z from 'zod';
-import { findOmittedFiles, type Holder, mapHolders, type ScriptHosts } from '../bundle/holders.ts';
+import {
+  findOmittedFiles,
+  type Holder,
+  mapFilesToArchives,
+  type ScriptHosts,
+} from '../bundle/holders.ts';
 import {
   checkLineEndings,
   lockName,
@@ -14,7 +19,11 @@ import { findModeProblems, modeAdvice } from '../bundle/modes.ts';
 import { type HostId, id } from '../cluster/hosts.ts';
 import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
-import { listEarlierPlanPaths, mapEarlierHolders, mapEarlierScripts } from '../earlier/bundles.ts';
+import {
+  listPlanJsonPaths,
+  mapOldReleaseFilesToArchives,
+  mapOldReleaseScriptsToHosts,
+} from '../earlier/bundles.ts';
 import { tryParseJson } from '../io/json.ts';
 import { sha256 } from '../io/sha256.ts';
 import { findDifferingCopies } from './copies.ts';
@@ -68,15 +77,15 @@ export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle:
   }
   const sums = new Map(entries.map((entry) => [entry.path, entry.sha256]));
   const plans = new Map(
-    listEarlierPlanPaths(texts.keys())
+    listPlanJsonPaths(texts.keys())
       .filter((path) => files.get(path)?.sha256 === sums.get(path))
       .map((path) => [path.slice(0, -'plan.json'.length), tryParseJson(texts.get(path) ?? '')]),
   );
   const isEarlier = !sums.has(lockName);
   const paths = [...sums.keys()];
   const holders = isEarlier
-    ? mapEarlierHolders(paths, mapEarlierScripts(plans))
-    : mapHolders(paths);
+    ? mapOldReleaseFilesToArchives(paths, mapOldReleaseScriptsToHosts(plans))
+    : mapFilesToArchives(paths);
   const omitted = findOmittedFiles(holders, (path) => files.has(path));
 
   const [plan] = plans.values();

@@ -1,6 +1,6 @@
 // Compares a bundle with the committed copy of its bundle.lock.
 
-import { digestOtherFiles, lockName } from '../bundle/manifest.ts';
+import { digestFilesExceptLock, lockName } from '../bundle/manifest.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { sha256 } from '../io/sha256.ts';
 import type { CheckedBundle } from './integrity.ts';
@@ -44,7 +44,7 @@ export function compareWithLock(
     );
   }
   const entries = [...sums].map(([path, sum]) => ({ path, sha256: sum }));
-  if (text.endsWith(`${digestOtherFiles(entries)}\n`)) return [];
+  if (text.endsWith(`${digestFilesExceptLock(entries)}\n`)) return [];
   return refuse(
     `${target} has been edited since its ${lockName} was written`,
     'Its checksums are not those that were compiled and reviewed.',

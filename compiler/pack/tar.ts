@@ -17,7 +17,7 @@ export const endOfArchive = Buffer.alloc(2 * block);
 const mtime = new Date('1980-01-01T00:00:00Z');
 
 /** Encodes one file as tar blocks. A file with a long path gets an extended (pax) header first. */
-export function entryBlocks({ path, mode, bytes }: Entry): Buffer {
+export function encodeTarEntry({ path, mode, bytes }: Entry): Buffer {
   const head = Buffer.alloc(block);
   const header = new Header({
     type: 'File',

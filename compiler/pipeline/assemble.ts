@@ -69,7 +69,7 @@ function* emitFiles(
 }
 
 /** Yields the binaries of the bundled tools, followed by the bundle's other files. */
-export function* withTools(
+export function* addToolFiles(
   files: Iterable<EmittedFile>,
   tools: Iterable<ToolFile>,
 ): Generator<EmittedFile | ToolFile> {

@@ -5,7 +5,7 @@ import type { Checks } from '../check/check.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
 import { loadTemplates } from '../emit/templates.ts';
-import { type Comparison, compareEvidence, type EvidenceFile } from '../evidence/compare.ts';
+import { type Comparison, compareTriageReports, type EvidenceFile } from '../evidence/compare.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { readInputTexts } from '../io/read.ts';
@@ -25,7 +25,7 @@ export type Choice = Report<{
 }>;
 
 /** Compares the triage reports and, if a destination is given, compiles a bundle for the chosen recovery host. */
-export async function chooseFromEvidence(
+export async function chooseHostFromReports(
   files: readonly string[],
   file: string,
   request: ChooseRequest,
@@ -43,7 +43,7 @@ export async function chooseFromEvidence(
     return { ...reportProblems(parsed.diagnostics), sources };
   }
   const evidence = files.map((name, index) => ({ file: name, text: String(texts[index]) }));
-  const comparison = await compareEvidence({
+  const comparison = await compareTriageReports({
     files: evidence,
     without: request.without,
     now: request.now,

@@ -7,7 +7,7 @@ import { exists } from '../bundle/tree.ts';
 import type { Checks } from '../check/check.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import {
-  applyStrict,
+  failOnWarningsIfStrict,
   type Report,
   type Result,
   reportCannotRun,
@@ -17,21 +17,21 @@ import { loadTemplates } from '../emit/templates.ts';
 import { checkOffHostCopy } from '../inventory/off-host.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { bundleInput, inputName, readInputText } from '../io/read.ts';
+import { bundleInput, formatInputName, readInputText } from '../io/read.ts';
 import { selectBackupTargets } from '../plan/backup-targets.ts';
 import { buildPlan } from '../plan/build.ts';
 import type { Plan } from '../plan/ir.ts';
 import { getScriptPath } from '../plan/jobs.ts';
 import { listRecoveryHosts } from '../plan/steps.ts';
 import {
-  asPlanned,
   type FoundTool,
   findPlannedTools,
   type Inspected,
   inspectTools,
-  toolFiles,
+  readToolFiles,
+  toPlanToolEntries,
 } from '../tools/inspect.ts';
-import { emitBundle, withTools } from './assemble.ts';
+import { addToolFiles, emitBundle } from './assemble.ts';
 
 export type CompileResult = Report<
   DeliveredBundle & {
@@ -70,7 +70,7 @@ export async function compileFile(
 ): Promise<CompileResult> {
   const input = await readInputText(file);
   if (!input.ok) return reportCannotRun(input.diagnostics);
-  return compileText(input.text, inputName(file), request, checks);
+  return compileText(input.text, formatInputName(file), request, checks);
 }
 
 /**
@@ -85,15 +85,21 @@ export async function compileText(
 ): Promise<CompileResult> {
   const sources = new Map([[file, text]]);
 
-  const parsed = applyStrict(parseInventory(text, file, getLostHosts(request)), request.strict);
+  const parsed = failOnWarningsIfStrict(
+    parseInventory(text, file, getLostHosts(request)),
+    request.strict,
+  );
   if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
 
-  const inspected = applyStrict(await findTools(request, checks), request.strict);
+  const inspected = failOnWarningsIfStrict(await findTools(request, checks), request.strict);
   const warnings = [...parsed.diagnostics, ...inspected.diagnostics];
   if (!inspected.ok) return { ...reportProblems(warnings), sources };
 
-  const plan = buildPlan(parsed.inventory, asPlanned(inspected.tools));
-  const files = withTools(emitBundle(plan, text, loadTemplates()), toolFiles(inspected.tools));
+  const plan = buildPlan(parsed.inventory, toPlanToolEntries(inspected.tools));
+  const files = addToolFiles(
+    emitBundle(plan, text, loadTemplates()),
+    readToolFiles(inspected.tools),
+  );
 
   const destination = request.destination ?? getDefaultDestination(file, parsed.inventory);
   const delivery = await deliverBundle(files, destination, checks);
@@ -153,7 +159,7 @@ export async function emitFromPlan(
   if (!inspected.ok) return reportCannotRun(inspected.diagnostics);
 
   const emitted = emitBundle(plan, inventory.text, loadTemplates());
-  const files = withTools(emitted, toolFiles(inspected.tools));
+  const files = addToolFiles(emitted, readToolFiles(inspected.tools));
   const delivery = await deliverBundle(files, destination, checks);
   const report = summarizeWrittenBundle(delivery, plan, inspected.tools);
   return {
@@ -166,7 +172,7 @@ function warnOfDisabledOffHostCopies({ cluster }: Plan, file: string): readonly 
   const { withheld } = selectBackupTargets(cluster.before);
   if (withheld === null) return [];
   return [
-    createDiagnostic('PLAN009', inputName(file), {
+    createDiagnostic('PLAN009', formatInputName(file), {
       what: withheld.what,
       why: 'The scripts recover as usual, and take local backups, but each backup ends with an error.',
       remedy: `To send the copies, ${withheld.remedy}.`,
@@ -188,7 +194,7 @@ export async function readPlanFile(file: string): Promise<FileResult<{ plan: Pla
   if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
   // Imported lazily, because the plan's schema is slow to load, and compiling an inventory does not need it.
   const { readPlan } = await import('../plan/read.ts');
-  const read = readPlan(input.text, inputName(file));
+  const read = readPlan(input.text, formatInputName(file));
   return read.ok ? read : { ok: false, report: reportProblems(read.diagnostics) };
 }
 

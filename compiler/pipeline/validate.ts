@@ -4,14 +4,14 @@ import { assessQuorum, chooseRecoveryHost, type Quorum } from '../cluster/quorum
 import { assessZones, listHostsWithoutZone, type ZoneLoss } from '../cluster/zones.ts';
 import type { Code } from '../diagnostics/codes.ts';
 import {
-  applyStrict,
+  failOnWarningsIfStrict,
   type Report,
   reportCannotRun,
   reportProblems,
 } from '../diagnostics/result.ts';
 import { type ParsedInventory, parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
-import { inputName, readInputText } from '../io/read.ts';
+import { formatInputName, readInputText } from '../io/read.ts';
 
 export interface Validity {
   readonly file: string;
@@ -26,7 +26,7 @@ export async function validateInventoryFile(
   lost: readonly string[],
   strict: boolean,
 ): Promise<Report<Validity>> {
-  const file = inputName(given);
+  const file = formatInputName(given);
   return parseAndSummarizeInventory(given, lost, strict, new Set(), ({ inventory, declared }) => {
     const { servers, words } = assessQuorum({ hosts: declared });
     const clients = inventory.hosts.length - servers.length;
@@ -116,11 +116,11 @@ async function parseAndSummarizeInventory<Summary>(
   irrelevant: ReadonlySet<Code>,
   summarize: (parsed: ParsedInventory) => Summary,
 ): Promise<Report<Summary>> {
-  const file = inputName(given);
+  const file = formatInputName(given);
   const input = await readInputText(given);
   if (!input.ok) return reportCannotRun(input.diagnostics);
   const sources = new Map([[file, input.text]]);
-  const parsed = applyStrict(parseInventory(input.text, file, lost, irrelevant), strict);
+  const parsed = failOnWarningsIfStrict(parseInventory(input.text, file, lost, irrelevant), strict);
   if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
   return { exit: 0, diagnostics: parsed.diagnostics, sources, result: summarize(parsed) };
 }

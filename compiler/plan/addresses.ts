@@ -17,7 +17,7 @@ export function apiUrl({ scheme }: Pick<Plan['cluster']['api'], 'scheme'>, host:
 }
 
 /** The curl options for the API's certificates. Empty for plain HTTP. */
-export function apiTls(api: Plan['cluster']['api']): readonly string[] {
+export function getCurlTlsOptions(api: Plan['cluster']['api']): readonly string[] {
   return api.scheme === 'https'
     ? ['--cacert', api.caCert, '--cert', api.clientCert, '--key', api.clientKey]
     : [];
@@ -42,6 +42,6 @@ export function swarmAddress(host: Host): string {
  * Returns the name that this bundle gives to recoveries on a recovery host. Each recovery's directory name and etcd
  * cluster token begin with this name.
  */
-export function runName({ cluster, runDigest }: Plan, recoveryHost: string): string {
+export function getRecoveryName({ cluster, runDigest }: Plan, recoveryHost: string): string {
   return `${cluster.name}-${recoveryHost}-${runDigest.slice(0, 12)}`;
 }

@@ -1,12 +1,12 @@
 // Builds the contents of plan.json from an inventory.
 
-import { assessQuorum, planRecoveryHost } from '../cluster/quorum.ts';
+import { assessQuorum, chooseRecoveryHostForPlan } from '../cluster/quorum.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { getRelease } from '../package/version.ts';
 import type { BundledTool } from '../tools/tool.ts';
 import { withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
-import { digestInventory, digestRun } from './identity.ts';
+import { digestForRecoveryName, digestInventory } from './identity.ts';
 import type { Plan } from './ir.ts';
 import { planScripts, planSteps } from './scripts.ts';
 
@@ -16,7 +16,7 @@ import { planScripts, planSteps } from './scripts.ts';
  */
 export function buildPlan(inventory: Inventory, bundled: readonly BundledTool[] = []): Plan {
   const { recovery, swarm, hosts } = inventory;
-  const choice = planRecoveryHost(inventory);
+  const choice = chooseRecoveryHostForPlan(inventory);
   if (choice === null) throw new Error('no host to recover on');
   const chosen = hosts.find(({ id }) => id === choice.host);
   const { tools, ...settings } = recovery;
@@ -31,7 +31,7 @@ export function buildPlan(inventory: Inventory, bundled: readonly BundledTool[] 
     compiler: getRelease(),
     name: chosen === undefined ? inventory.cluster : `${inventory.cluster}-${chosen.id}`,
     inventory: digestInventory(inventory),
-    runDigest: digestRun(inventory),
+    runDigest: digestForRecoveryName(inventory),
     cluster: {
       name: inventory.cluster,
       notes: inventory.notes,

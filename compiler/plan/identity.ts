@@ -22,7 +22,7 @@ export function digestInventory(inventory: Inventory): string {
  * below stops new scripts from continuing a recovery that older scripts began. Change it only if they really cannot
  * continue.
  */
-export function digestRun(inventory: Inventory): string {
+export function digestForRecoveryName(inventory: Inventory): string {
   return digestJson({ ...omitSettingsUnusedInRecovery(inventory), format: 'plan/5' });
 }
 
@@ -30,7 +30,7 @@ export function digestRun(inventory: Inventory): string {
  * Returns a digest of the settings without the time limits. Bundles with the same digest may continue each other's
  * recovery. An operator can therefore compile again with longer time limits during an incident.
  */
-export function digestFamily({ cluster, recovery }: Plan): string {
+export function digestWithoutDeadlines({ cluster, recovery }: Plan): string {
   const hosts = cluster.hosts.map(omitZoneAndNotes);
   const { acceptZoneLoss: _, ...settings } = recovery;
   return digestJson({

@@ -14,7 +14,7 @@ import { quoteShellWord } from '../text/shell-quote.ts';
 import { bundledTools } from '../tools/tool.ts';
 import { buildPlan } from './build.ts';
 import { planDigest, toCanonicalJson } from './digest.ts';
-import { formatNumber, planFormat } from './format.ts';
+import { parseFormatVersion, planFormat } from './format.ts';
 import type { Plan } from './ir.ts';
 import { parseStoredInventory, reconstructInventory } from './source.ts';
 
@@ -38,8 +38,8 @@ export function readPlan(text: string, file: string): ReadPlan {
   }
   if (isInventory(value)) return rejectInventory(file);
   const given = asRecord(value);
-  const number = formatNumber(given.format);
-  if (number === null || number > (formatNumber(planFormat) ?? 0)) {
+  const number = parseFormatVersion(given.format);
+  if (number === null || number > (parseFormatVersion(planFormat) ?? 0)) {
     const found = JSON.stringify(given.format) ?? '"none"';
     return rejectPlan(
       'PLAN002',

@@ -1,8 +1,8 @@
 // Parses a log that plan 0.7.0 or earlier wrote, and extracts each script run. Such a log has no JSON events, only
 // lines of the form `TIME  SCRIPT  MESSAGE`.
 
-import { readEarlierLogNames } from '../earlier/names.ts';
-import { listFindings, type Message, readMessage } from './earlier-messages.ts';
+import { parseOldScriptNamesInLog } from '../earlier/names.ts';
+import { extractMessageFacts, listFindings, type Message } from './earlier-messages.ts';
 import type { Entry } from './entry.ts';
 
 const logLine =
@@ -17,7 +17,7 @@ interface LoggedRun {
   end?: { readonly time: string; readonly status: number };
 }
 
-export function parseEarlierLog(text: string): readonly Entry[] {
+export function parseLegacyLog(text: string): readonly Entry[] {
   // One log can span several recoveries. If a run does not name its recovery, assume the same one as the run before.
   let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
   const { runs, outside } = splitRuns(text);
@@ -36,7 +36,9 @@ export function parseEarlierLog(text: string): readonly Entry[] {
     login: '',
   };
   const decisions = outside.flatMap(({ time, text: message }) =>
-    readMessage(message).map((finding): Entry => ({ ...common, ...finding, event: 'fact', time })),
+    extractMessageFacts(message).map(
+      (finding): Entry => ({ ...common, ...finding, event: 'fact', time }),
+    ),
   );
   return [...entries, ...decisions];
 }
@@ -97,7 +99,9 @@ function splitRuns(text: string) {
   const outside: Message[] = [];
   const open = new Map<string, LoggedRun>();
   const lines = [...text.matchAll(logLine)];
-  const earlier = readEarlierLogNames([...new Set(lines.map(([, , , script = '']) => script))]);
+  const earlier = parseOldScriptNamesInLog([
+    ...new Set(lines.map(([, , , script = '']) => script)),
+  ]);
   for (const [, day, clock, script = '', message = ''] of lines) {
     const time = `${day}T${clock}`;
     if (Number.isNaN(Date.parse(time))) continue;

@@ -11,14 +11,16 @@ type Timed = Finding & { readonly time: string };
 
 export function listFindings(messages: readonly Message[]): readonly Timed[] {
   return [
-    ...messages.flatMap(({ time, text }) => readMessage(text).map((each) => ({ ...each, time }))),
+    ...messages.flatMap(({ time, text }) =>
+      extractMessageFacts(text).map((each) => ({ ...each, time })),
+    ),
     ...findApiReturn(messages),
     ...listRepairs(messages),
     ...listDatabaseRows(messages),
   ];
 }
 
-export function readMessage(text: string): readonly Finding[] {
+export function extractMessageFacts(text: string): readonly Finding[] {
   const match = (pattern: RegExp) => pattern.exec(text)?.slice(1);
   const [decisions] = match(/^Decisions: (.*)/u) ?? [];
   if (decisions !== undefined) {

@@ -2,7 +2,7 @@
 // NAME is SCRIPT@HOST or SCRIPT:TARGET@HOST. The other lines are messages for people.
 
 import { tryParseJson } from '../io/json.ts';
-import { parseEarlierLog } from './earlier-log.ts';
+import { parseLegacyLog } from './earlier-log.ts';
 import type { Entry } from './entry.ts';
 import { eventSchema, type LogEvent, listFindings } from './events.ts';
 
@@ -25,7 +25,7 @@ type Identity = Pick<Entry, 'plan' | 'incident' | 'run' | 'host' | 'script' | 'l
 /** Parses a host's log, which may cover several releases of plan and several recoveries. */
 export function parseLog(written: string): readonly Entry[] {
   const text = written.replace(tornLine, '\n');
-  const earlier = parseEarlierLog(text);
+  const earlier = parseLegacyLog(text);
   const { runs, outside } = splitRuns(readEvents(text));
   // If a run does not name its recovery, assume the same recovery as the run before.
   const [first] = [...earlier.slice(-1), ...runs.flatMap(([start]) => readRecovery(start) ?? [])];

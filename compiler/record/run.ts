@@ -1,6 +1,6 @@
 // One run of a script, and its result in words.
 
-import { readEarlierName } from '../earlier/names.ts';
+import { parseOldScriptName } from '../earlier/names.ts';
 
 /** One run with --apply. The result fields are null if it was interrupted. */
 export interface Run {
@@ -53,8 +53,8 @@ export function describeFailure(status: number | null, detail: string | undefine
 }
 
 /** Returns which kind of script ran, with any host that it acted on, such as `prepare` or `remove:host-2`. */
-export function getAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
-  const earlier = readEarlierName(script, [host]);
+export function getScriptAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
+  const earlier = parseOldScriptName(script, [host]);
   if (earlier === undefined) return script.replace(/@.*/u, '');
   return earlier.target === null ? earlier.role : `${earlier.role}:${earlier.target}`;
 }

@@ -3,7 +3,7 @@
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Fact } from './entry.ts';
-import { getAction, type Run } from './run.ts';
+import { getScriptAction, type Run } from './run.ts';
 
 interface Milestone {
   readonly time: string;
@@ -75,9 +75,9 @@ export function summarizeRecoveries(
   });
 }
 
-const isPhaseOne = (run: Run) => getAction(run) === 'prepare';
-const isRollback = (run: Run) => getAction(run) === 'undo';
-const isRemoval = (run: Run) => getAction(run).startsWith('remove:');
+const isPhaseOne = (run: Run) => getScriptAction(run) === 'prepare';
+const isRollback = (run: Run) => getScriptAction(run) === 'undo';
+const isRemoval = (run: Run) => getScriptAction(run).startsWith('remove:');
 const getEnd = ({ host, began, ended }: Run) => ({ host, time: ended ?? began });
 
 function createMilestone(
@@ -109,7 +109,7 @@ function findQuorumReturn(
   runs: readonly Run[],
   facts: readonly PlacedFact[],
 ): readonly Milestone[] {
-  const started = runs.find((run) => getAction(run) === 'start' && run.status === 0);
+  const started = runs.find((run) => getScriptAction(run) === 'start' && run.status === 0);
   const at = facts.find(({ kind }) => kind === 'api') ?? (started && getEnd(started));
   if (at === undefined) return [];
   const first = runs.find(isPhaseOne);
@@ -176,7 +176,8 @@ function listHostDecisions(
     const earlier = lines[index - 1]?.decisionByHost;
     const isRemoved = (host: string) =>
       runs.some(
-        (run) => getAction(run) === `remove:${host}` && run.began <= line.time && run.status === 0,
+        (run) =>
+          getScriptAction(run) === `remove:${host}` && run.began <= line.time && run.status === 0,
       );
     const changes = [
       ...Object.entries(line.decisionByHost)
@@ -281,7 +282,9 @@ function listDroppedNodesAndDatabases(
       .some(({ database }) => database === last.database);
     const attempts =
       isRemoval(origin) && !isReplaced
-        ? runs.slice(runs.indexOf(origin)).filter((run) => getAction(run) === getAction(origin))
+        ? runs
+            .slice(runs.indexOf(origin))
+            .filter((run) => getScriptAction(run) === getScriptAction(origin))
         : [origin];
     const finished = attempts.find(({ status }) => status === 0);
     return finished === undefined
@@ -300,7 +303,7 @@ function summarizeLastVerification(
     return [[database, { database, time, status, work }] as const];
   });
   const databases = [...new Map(rows).values()];
-  const last = runs.filter((run) => getAction(run) === 'verify').at(-1);
+  const last = runs.filter((run) => getScriptAction(run) === 'verify').at(-1);
   if (last === undefined) {
     const text = 'These logs contain no verification of the cluster.';
     return { isVerified: false, text, databases };

@@ -3,7 +3,7 @@
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Entry } from './entry.ts';
-import { describeFailure, describeStatus, getAction, type Run } from './run.ts';
+import { describeFailure, describeStatus, getScriptAction, type Run } from './run.ts';
 import { type Summary, summarizeRecoveries } from './summary.ts';
 
 export interface Timeline {
@@ -131,7 +131,7 @@ function normalizeLogin(login: string): string | null {
 
 /** Backups and rehearsals share the log, but are not part of an incident. */
 const isRoutineMaintenance = (run: Run) =>
-  ['snapshot', 'rehearse', 'install-timer'].includes(getAction(run));
+  ['snapshot', 'rehearse', 'install-timer'].includes(getScriptAction(run));
 
 export function formatTimeline({
   summaries,
@@ -171,8 +171,8 @@ export function formatTimeline({
         run.user ?? '-',
         run.script,
         formatResult(run),
-        formatNumber(run.seconds),
-        formatNumber(run.changes),
+        parseFormatVersion(run.seconds),
+        parseFormatVersion(run.changes),
         run.arguments.join(' '),
       ]),
     ),
@@ -259,7 +259,7 @@ function formatResult({ status, step }: Run): string {
   return `${words} (exit status ${status}${step ? ` in step ${step}` : ''})`;
 }
 
-function formatNumber(value: number | null): string {
+function parseFormatVersion(value: number | null): string {
   return value === null ? '-' : String(value);
 }
 

@@ -4,7 +4,7 @@
 import { createLocator } from '../emit/changes/list.ts';
 import { renderHtml } from '../emit/render.ts';
 import { escapeHtml } from '../emit/runbook/inline.ts';
-import { buildPolicy, convertPage } from '../emit/runbook/page.ts';
+import { buildContentSecurityPolicy, convertPage } from '../emit/runbook/page.ts';
 import type { Templates } from '../emit/templates.ts';
 import { memoize } from '../text/memoize.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
@@ -65,7 +65,7 @@ export function emitAuditHtml(
   return renderHtml(templates.auditPage, {
     title,
     style,
-    policy: buildPolicy(style),
+    policy: buildContentSecurityPolicy(style),
     audit,
     panels: [...mainPanels, ...panels].map(({ title, introduction, pieces }) => ({
       title,

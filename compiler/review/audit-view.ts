@@ -12,7 +12,7 @@ import { listChecks } from './checks.ts';
 import { identify, mergeChanges } from './part-changes.ts';
 import { indexFunctions } from './paths.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
-import { getPartOf, type ReviewPart } from './review-parts.ts';
+import { getAuditPartOf, type ReviewPart } from './review-parts.ts';
 import { locateSections, sumLines } from './sections.ts';
 import { describeStep, listSteps } from './steps.ts';
 import {
@@ -74,7 +74,7 @@ function listNonEmptyAuditParts({ parts }: Review): readonly PartCode[] {
  * Returns what the audit shows for one group of scripts, such as promotion: its changes, preflight checks and steps.
  */
 function describeAuditPart(part: ReviewPart, review: Review) {
-  const isHere = ({ path }: { readonly path: string }) => getPartOf(path) === part.name;
+  const isHere = ({ path }: { readonly path: string }) => getAuditPartOf(path) === part.name;
   const examples = review.examples.filter(isHere);
   const usualScripts = review.summary.usual.filter(isHere);
   const usual = usualScripts.flatMap(({ path, changes }) =>

@@ -1,13 +1,13 @@
 // Builds the values for the template of REVIEW.md, the document that a colleague signs to approve one cluster's bundle.
 
 import type { Host } from '../cluster/hosts.ts';
-import { assessPlacement, type ZoneLoss } from '../cluster/zones.ts';
+import { assessZonesWithAllHostsUp, type ZoneLoss } from '../cluster/zones.ts';
 import { code } from '../emit/runbook/inline.ts';
 import { buildPlanView } from '../emit/scripts/view.ts';
 import { apiUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { getFirstRecoveryHost } from '../plan/steps.ts';
-import { describeSetting, listShortcomings } from '../settings/consequences.ts';
+import { describeSetting, listUncoveredRisks } from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
 import { toolPath } from '../tools/tool.ts';
 import { abbreviateList } from './summary.ts';
@@ -25,9 +25,9 @@ export function buildClusterView(plan: Plan) {
   const host = cluster.hosts.find(({ id }) => id === getFirstRecoveryHost(plan)) as Host;
   const covered = { ...inventory.recovery, host: recovery.host };
   const planView = buildPlanView(plan);
-  const zones = assessPlacement(cluster.hosts).map(describeZoneLoss);
+  const zones = assessZonesWithAllHostsUp(cluster.hosts).map(describeZoneLoss);
   const settings = describeSettings(inventory);
-  const shortcomings = listShortcomings({ ...inventory, recovery: covered });
+  const shortcomings = listUncoveredRisks({ ...inventory, recovery: covered });
   return {
     ...planView,
     offHost: [code(planView.backup.offHost)],

@@ -5,12 +5,12 @@ import { manifestName, signatureName } from '../bundle/manifest.ts';
 import { isDirectory } from '../bundle/tree.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
-import { listEarlierPlanPaths } from '../earlier/bundles.ts';
+import { listPlanJsonPaths } from '../earlier/bundles.ts';
 import { upgradePlan } from '../earlier/plans.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import { isObject, tryParseJson } from '../io/json.ts';
-import { bundleInput, inputName, readInputText } from '../io/read.ts';
+import { bundleInput, formatInputName, readInputText } from '../io/read.ts';
 import { readPlan } from '../plan/read.ts';
 import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
@@ -35,7 +35,7 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
   }
   const file = await readInputText(path, bundleInput);
   if (!file.ok) return file;
-  const read = readPlan(file.text, inputName(path));
+  const read = readPlan(file.text, formatInputName(path));
   if (!read.ok) return read;
   const { plan } = read;
   const { emit } = createScriptEmitter(plan, loadTemplates());
@@ -55,7 +55,7 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
  */
 function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
   const { directory, scan, absent } = bundle;
-  const [planPath = 'plan.json'] = listEarlierPlanPaths(scan.texts.keys());
+  const [planPath = 'plan.json'] = listPlanJsonPaths(scan.texts.keys());
   const plan = tryParseJson(scan.texts.get(planPath) ?? '');
   if (!isObject(plan)) return fail(describeInvalidJson(join(directory, planPath)));
   const scripts = new Map<string, () => string | null>();

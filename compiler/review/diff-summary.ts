@@ -2,16 +2,16 @@
 // changed.
 
 import { quorumSize } from '../cluster/quorum.ts';
-import { assessPlacement, countTolerated } from '../cluster/zones.ts';
+import { assessZonesWithAllHostsUp, countTolerableFailures } from '../cluster/zones.ts';
 import type { HostText, InventoryText } from '../inventory/schema.ts';
-import { findBackupZone } from '../inventory/zone-risks.ts';
+import { findZoneWithAllBackups } from '../inventory/zone-risks.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
-import { type Consequence, describeSetting, listShortcomings } from '../settings/consequences.ts';
+import { type Consequence, describeSetting, listUncoveredRisks } from '../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
 import type { DiffInput } from './diff-input.ts';
 import { isDocument } from './digests.ts';
-import { listGeneratedSums, readOwnPlan } from './generated.ts';
+import { listExpectedChecksums, readPlanOfThisRelease } from './generated.ts';
 import { abbreviateList } from './summary.ts';
 
 export interface DiffSummary {
@@ -88,7 +88,7 @@ function listWarnings(inventory: InventoryText): readonly string[] {
   const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
   const all = [
     ...settings.map((each) => describeSetting(inventory, each)),
-    ...listShortcomings(inventory),
+    ...listUncoveredRisks(inventory),
   ];
   return [...new Set(all.filter(({ isWarning }) => isWarning).map(formatEffect))];
 }
@@ -112,7 +112,7 @@ function describeQuorumChange(old: InventoryText, now: InventoryText): readonly 
     hosts.filter(({ mode }) => mode === 'server').length;
   const [before, after] = [countServers(old), countServers(now)];
   if (before === after) return [];
-  const tolerance = `  An even number of servers adds no fault tolerance: ${after} tolerate the loss of ${countTolerated(after)}, the same as ${after - 1}.`;
+  const tolerance = `  An even number of servers adds no fault tolerance: ${after} tolerate the loss of ${countTolerableFailures(after)}, the same as ${after - 1}.`;
   return [
     `quorum needs ${quorumSize(after)} of ${after} servers, instead of ${quorumSize(before)} of ${before}`,
     ...(after % 2 === 0 ? [tolerance] : []),
@@ -145,7 +145,7 @@ function describeZoneChange(old: InventoryText, now: InventoryText): readonly st
 
 /** Returns each zone that would take quorum with it if it failed. Returns null if the inventory's zones do not tell. */
 function listZonesNeededForQuorum({ hosts }: InventoryText): readonly string[] | null {
-  const losses = assessPlacement(hosts);
+  const losses = assessZonesWithAllHostsUp(hosts);
   const fatal = losses.filter(({ verdict }) => verdict === 'lost').map(({ zone }) => zone);
   const isKnown = losses.length > 0 && losses.every(({ verdict }) => verdict !== 'unknown');
   return isKnown ? fatal : null;
@@ -156,7 +156,7 @@ function describeBackupZoneChange(old: InventoryText, now: InventoryText): reado
   const hasZoneForEveryServer = ({ hosts }: InventoryText) =>
     hosts.every(({ mode, zone }) => mode === 'client' || zone !== null);
   if (!hasZoneForEveryServer(old) || !hasZoneForEveryServer(now)) return [];
-  const [before, after] = [findBackupZone(old), findBackupZone(now)];
+  const [before, after] = [findZoneWithAllBackups(old), findZoneWithAllBackups(now)];
   if (!before?.isCertain)
     return after?.isCertain ? [`Worse: every backup now stays in zone ${after.zone}`] : [];
   if (after === null) return [`Better: backups are no longer only in zone ${before.zone}`];
@@ -178,9 +178,9 @@ function joinToolDigests({ files }: DiffInput): string {
  */
 function hasUnmodifiedCode({ plan, scripts, files }: DiffInput): boolean {
   if (files === null) return true; // a plan.json is shown with this release's scripts
-  const own = readOwnPlan(plan);
+  const own = readPlanOfThisRelease(plan);
   if (own === null) return false;
-  const expected = listGeneratedSums(own);
+  const expected = listExpectedChecksums(own);
   return (
     [...files].every(([path, sum]) => isDocument(path) || expected.get(path) === sum) &&
     [...scripts].every(([path, readText]) => expected.get(path) === sha256(readText() ?? ''))

@@ -1,7 +1,7 @@
 // Compares two bundles. Where possible, each difference in a script is traced to the changed value in plan.json that
 // caused it.
 
-import { readEarlierName } from '../earlier/names.ts';
+import { parseOldScriptName } from '../earlier/names.ts';
 import { isPlan3Script, listPlan3Steps } from '../earlier/plan3.ts';
 import { earlierPreflightNames } from '../earlier/scripts.ts';
 import { removeChangeList } from '../emit/changes/list.ts';
@@ -20,7 +20,7 @@ import { findCommandName } from './commands.ts';
 import { diffChangeLists } from './diff-changes.ts';
 import type { DiffInput } from './diff-input.ts';
 import { findNewChanges, type NewChange } from './new-changes.ts';
-import { changedValues, hostPresence, type ValueChange } from './values.ts';
+import { hostPresence, listChangedValues, type ValueChange } from './values.ts';
 
 /** A value in plan.json that has changed, and the places in the scripts where it appears. */
 export interface ValueDifference extends ValueChange {
@@ -87,14 +87,14 @@ interface ScriptEdit {
 
 /** Compares the old bundle with the new one. */
 export function diffBundles(old: DiffInput, now: DiffInput): Difference {
-  const values = changedValues(old.plan, now.plan).map((change) => {
+  const values = listChangedValues(old.plan, now.plan).map((change) => {
     const places = { scripts: new Set<string>(), values: new Set<string>() };
     return { change, ...places, commands: new Set<string>(), also: new Set<string>() };
   });
   const found = new Map<string, ScriptEdit & { readonly scripts: string[] }>();
   const absent = new Set([...old.absent, ...now.absent]);
   const readScriptText = ({ scripts }: DiffInput, path: string) =>
-    absent.has(getScriptHost(path) ?? readEarlierName(path)?.host ?? '')
+    absent.has(getScriptHost(path) ?? parseOldScriptName(path)?.host ?? '')
       ? null
       : (scripts.get(path)?.() ?? null);
   const pairs = pairScripts(old, now);
@@ -185,7 +185,7 @@ interface ScriptPair {
 function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   const predecessors = new Map<string, string>();
   for (const path of old.scripts.keys()) {
-    const earlier = readEarlierName(path);
+    const earlier = parseOldScriptName(path);
     const successor = earlier && getScriptPath(earlier.role, earlier.host);
     if (successor !== undefined && !predecessors.has(successor)) predecessors.set(successor, path);
   }

@@ -3,15 +3,15 @@
 import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
 import {
-  digestEarlierCode,
+  digestCodeAsOldReleases,
   readInventoryDigests,
   translatePlan3Digests,
 } from '../earlier/digests.ts';
 import { isRecoveryScript, removeFunctions, removeValues, splitScript } from '../emit/parts.ts';
-import { bundleInput, inputName, readInputText } from '../io/read.ts';
+import { bundleInput, formatInputName, readInputText } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
 import { compareText } from '../text/characters.ts';
-import { listGeneratedSums, readOwnPlan } from './generated.ts';
+import { listExpectedChecksums, readPlanOfThisRelease } from './generated.ts';
 import { type OpenBundle, readBundleFile, readRecoveryScript } from './open.ts';
 import { listPlanValues } from './plan-values.ts';
 import type { SharedCode } from './reading-list.ts';
@@ -58,8 +58,8 @@ export function listDigests(
   bundle: OpenBundle,
   sharedCode: readonly SharedCode[],
 ): readonly NamedDigest[] {
-  const plan = readOwnPlan(bundle.plans.get(''));
-  const generated = plan && listGeneratedSums(plan);
+  const plan = readPlanOfThisRelease(bundle.plans.get(''));
+  const generated = plan && listExpectedChecksums(plan);
   const inventory = getInventoryDigests(bundle);
   const files = [...bundle.sums].flatMap(([path, sum]) => {
     const text = readExecutable(bundle, path);
@@ -67,7 +67,9 @@ export function listDigests(
     const code = getOwnCode(text);
     const isGenerated = generated?.get(path) === bundle.scan.files.get(path)?.sha256;
     const digestCode = () =>
-      isGenerated ? sha256(getOwnCode(removeValues(text))) : digestEarlierCode(code, inventory);
+      isGenerated
+        ? sha256(getOwnCode(removeValues(text)))
+        : digestCodeAsOldReleases(code, inventory);
     return {
       sha256: text === '' ? sum : sha256(code),
       comparable: text === '' ? sum : digestCode(),
@@ -145,7 +147,7 @@ export async function readKnownDigests(
     const digest = /^([0-9a-f]{64}) {2}./u.exec(line)?.[1];
     if (digest === undefined) {
       return fail(
-        createDiagnostic('REV006', [inputName(given), { line: index + 1, column: 1 }], {
+        createDiagnostic('REV006', [formatInputName(given), { line: index + 1, column: 1 }], {
           what: `expected a digest and a name, found: ${line.slice(0, 80)}`,
           why: 'The file may be corrupt, so it cannot show what was reviewed.',
           remedy: 'Regenerate the file with: plan review DIR --digests',

@@ -2,16 +2,16 @@
 // which covers the code.
 
 import { render, renderHtml } from '../emit/render.ts';
-import { buildPolicy, convertPage } from '../emit/runbook/page.ts';
+import { buildContentSecurityPolicy, convertPage } from '../emit/runbook/page.ts';
 import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import type { Plan } from '../plan/ir.ts';
 import { emitAuditHtml } from './audit-html.ts';
 import { buildAuditView } from './audit-view.ts';
 import { buildClusterView } from './cluster-view.ts';
-import { arrangeByPart } from './portions.ts';
+import { assignCodeToAuditParts } from './portions.ts';
 import type { ScriptKind } from './reading-list.ts';
-import { describeParts } from './review-parts.ts';
+import { describeAuditParts } from './review-parts.ts';
 import { selectExamples, summarizeChanges } from './summary.ts';
 
 export function emitReviewDocuments(
@@ -27,7 +27,7 @@ export function emitReviewDocuments(
     if (!scripts.has(example.path)) scripts.set(example.path, emitter.emit(example).text);
   }
   const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
-  const parts = arrangeByPart(kinds, summary, describeParts(plan));
+  const parts = assignCodeToAuditParts(kinds, summary, describeAuditParts(plan));
   const review = render(templates.review, { ...buildClusterView(plan), title });
   const audit = render(templates.audit, {
     ...buildAuditView({ plan, emitter, summary, examples, scripts, parts }),
@@ -39,7 +39,7 @@ export function emitReviewDocuments(
     'REVIEW.html': renderHtml(templates.reviewPage, {
       title,
       style,
-      policy: buildPolicy(style),
+      policy: buildContentSecurityPolicy(style),
       body: { html: convertPage(review) },
     }),
     'AUDIT.md': audit,

@@ -13,14 +13,14 @@ import { toolPath } from '../tools/tool.ts';
  * Parses a plan.json that this release of plan has written. Returns null if the file is invalid, or from another
  * release.
  */
-export function readOwnPlan(stored: unknown): Plan | null {
+export function readPlanOfThisRelease(stored: unknown): Plan | null {
   if (asRecord(stored).compiler !== getRelease()) return null;
   const read = readPlan(JSON.stringify(stored), 'plan.json');
   return read.ok ? read.plan : null;
 }
 
 /** Generates the scripts for a plan.json, and returns the checksum of every file except the documents, by path. */
-export function listGeneratedSums(plan: Plan): ReadonlyMap<string, string> {
+export function listExpectedChecksums(plan: Plan): ReadonlyMap<string, string> {
   const sums = new Map((plan.tools ?? []).map((tool) => [toolPath(tool), tool.sha256]));
   for (const { path, text } of emitExecutables(plan, loadTemplates())) sums.set(path, sha256(text));
   return sums;

@@ -2,7 +2,7 @@
 // script, it has a digest and the changes that the script can make. Its diff therefore shows everything that a new
 // bundle does differently.
 
-import { digestOtherFiles, type ManifestEntry } from '../bundle/manifest.ts';
+import { digestFilesExceptLock, type ManifestEntry } from '../bundle/manifest.ts';
 import { formatChangeList } from '../emit/changes/list.ts';
 import { removeValues } from '../emit/parts.ts';
 import { createScriptEmitter } from '../emit/scripts/script.ts';
@@ -45,7 +45,7 @@ export function formatLock(
       (tool) => `tool ${toolPath(tool)} ${tool.version} sha256:${tool.sha256}`,
     ),
     ...kinds.map(describeScript),
-    digestOtherFiles(sums),
+    digestFilesExceptLock(sums),
   ];
   return `${paragraphs.join('\n\n')}\n`;
 }

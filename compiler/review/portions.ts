@@ -6,7 +6,7 @@ import { listExpectedConditions } from '../emit/usual-path.ts';
 import { sha256 } from '../io/sha256.ts';
 import { findUsualFunctions } from './paths.ts';
 import type { ScriptKind } from './reading-list.ts';
-import { getPartOf, isUsualExtra, type ReviewPart } from './review-parts.ts';
+import { getAuditPartOf, isUnlistedUsualScript, type ReviewPart } from './review-parts.ts';
 import { locateSections, type Section, type Sections, sumLines } from './sections.ts';
 import type { ChangeSummary } from './summary.ts';
 
@@ -40,7 +40,7 @@ export interface PartCode {
   readonly part: ReviewPart;
   /**
    * The code in this section of the audit that a typical recovery runs. Over all sections, it adds up to the field
-   * `usual` that arrangeByModule returns.
+   * `usual` that splitUsualFromOtherCode returns.
    */
   readonly usual: CodePart;
   readonly rest: CodePart;
@@ -56,7 +56,10 @@ interface LocatedScript {
 }
 
 /** Divides the code in two: what a typical recovery runs, and everything else. */
-export function arrangeByModule(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
+export function splitUsualFromOtherCode(
+  kinds: readonly ScriptKind[],
+  summary: ChangeSummary,
+): CodeParts {
   const scripts = splitExampleScripts(kinds, summary);
   const take = createPortionBuilder(scripts);
   const usual = scripts.filter(({ isUsual }) => isUsual);
@@ -72,7 +75,7 @@ export function arrangeByModule(kinds: readonly ScriptKind[], summary: ChangeSum
  * section whose scripts call it in a typical recovery. Any other function goes to the first section whose scripts
  * contain it.
  */
-export function arrangeByPart(
+export function assignCodeToAuditParts(
   kinds: readonly ScriptKind[],
   summary: ChangeSummary,
   parts: readonly ReviewPart[],
@@ -80,7 +83,7 @@ export function arrangeByPart(
   const scripts = splitExampleScripts(kinds, summary);
   const take = createPortionBuilder(scripts);
   const listScripts = ({ name }: ReviewPart) =>
-    scripts.filter(({ path }) => getPartOf(path) === name);
+    scripts.filter(({ path }) => getAuditPartOf(path) === name);
   const divided = parts
     .map((part) => {
       const usual = listScripts(part).filter(({ isUsual }) => isUsual);
@@ -111,7 +114,7 @@ function splitExampleScripts(
   summary: ChangeSummary,
 ): LocatedScript[] {
   const isUsualPath = (path: string) =>
-    isUsualExtra(path) || summary.usual.some((script) => script.path === path);
+    isUnlistedUsualScript(path) || summary.usual.some((script) => script.path === path);
   return kinds.map((kind) => {
     const [path = ''] = kind.paths;
     const sections = locateSections(kind.text);

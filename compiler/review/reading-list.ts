@@ -71,7 +71,7 @@ export function createReadingList() {
  * Counts the lines that a reviewer has to read in each kind of script. A shared function counts only in the first
  * script that has it.
  */
-export function planReading(kinds: readonly ScriptKind[]) {
+export function countLinesToRead(kinds: readonly ScriptKind[]) {
   const read = new Set<string>();
   return kinds.map(({ paths, text }) => {
     const { main, functions: all } = locateSections(text);

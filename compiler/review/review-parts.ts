@@ -2,7 +2,7 @@
 // separately. test/compiler/emit/review-overview.test.ts compares these descriptions with the changes that the scripts
 // declare.
 
-import { readEarlierName } from '../earlier/names.ts';
+import { parseOldScriptName } from '../earlier/names.ts';
 import { selectBackupTargets } from '../plan/backup-targets.ts';
 import type { Plan, Role } from '../plan/ir.ts';
 import { getScriptRole } from '../plan/jobs.ts';
@@ -25,14 +25,14 @@ export interface ReviewPart {
  * triage.sh and recover.sh.
  */
 function findScriptRole(path: string): Role | undefined {
-  return getScriptRole(path) ?? readEarlierName(path)?.role;
+  return getScriptRole(path) ?? parseOldScriptName(path)?.role;
 }
 
 /**
  * Whether this is triage.sh, recover.sh or promote.sh. A typical recovery runs these three, although plan.json does not
  * list them as steps. The operator runs the first two, and other scripts start promote.sh.
  */
-export function isUsualExtra(path: string): boolean {
+export function isUnlistedUsualScript(path: string): boolean {
   return (
     isRecoverScript(path) || /(?:^|\/)triage\.sh$/u.test(path) || findScriptRole(path) === 'promote'
   );
@@ -46,7 +46,7 @@ function isRecoverScript(path: string): boolean {
  * Returns the section of the audit that lists a script. recover.sh is under "Restoring quorum". The other scripts that
  * plan.json does not list, such as triage.sh, are under "Backups and monitoring".
  */
-export function getPartOf(path: string): PartName {
+export function getAuditPartOf(path: string): PartName {
   const role = findScriptRole(path);
   if (role !== undefined) return partOfRole[role];
   return isRecoverScript(path) ? 'quorum' : 'backups';
@@ -56,7 +56,7 @@ export function getPartOf(path: string): PartName {
  * Describes each section of the audit, in reading order. The descriptions are inserted into Markdown without escaping,
  * so they must not contain inventory values.
  */
-export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
+export function describeAuditParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
   const swarm = cluster.orchestrator === 'swarm';
   const repairsRows = getSetting(recovery, 'repairRows');
   const { rsync, rclone } = selectBackupTargets(cluster.before);

@@ -1,7 +1,7 @@
 // Verifies a bundle, lists its changes and the code to review, and finds what is new since an earlier review.
 
 import { type Report, reportCannotRun } from '../diagnostics/result.ts';
-import { mapEarlierScripts, selectEarlierExamples } from '../earlier/bundles.ts';
+import { mapOldReleaseScriptsToHosts, selectOldReleaseExamples } from '../earlier/bundles.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
 import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
@@ -14,8 +14,13 @@ import {
   selectUnreviewed,
 } from './digests.ts';
 import { describeFindings, type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
-import { arrangeByModule, type CodePart, type CodeParts, listFunctions } from './portions.ts';
-import { createReadingList, planReading } from './reading-list.ts';
+import {
+  type CodePart,
+  type CodeParts,
+  listFunctions,
+  splitUsualFromOtherCode,
+} from './portions.ts';
+import { countLinesToRead, createReadingList } from './reading-list.ts';
 import { type ChangeSummary, selectExamples, summarizeChanges } from './summary.ts';
 
 /** The result of `plan review`, as --json prints it. */
@@ -57,10 +62,10 @@ export async function reviewBundle(
   const { kinds, sharedCode } = readScripts(bundle, plan);
   const examples =
     plan === null
-      ? selectEarlierExamples(bundle.plans, bundle.present, bundle.omitted)
+      ? selectOldReleaseExamples(bundle.plans, bundle.present, bundle.omitted)
       : selectExamples(plan, (host) => !bundle.absent.includes(host));
   const changes = summarizeChanges(examples, (path) => readRecoveryScript(bundle, path));
-  const { usual, other } = arrangeByModule(kinds, changes);
+  const { usual, other } = splitUsualFromOtherCode(kinds, changes);
   const digests = listDigests(bundle, sharedCode);
   const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests);
   const diagnostics = describeFindings(bundle);
@@ -72,7 +77,7 @@ export async function reviewBundle(
       manifest: bundle.manifest,
       absent: bundle.absent,
       changes,
-      readingList: planReading([...usual.kinds, ...other.kinds]),
+      readingList: countLinesToRead([...usual.kinds, ...other.kinds]),
       parts: { usual: summarizeCodePortion(usual), other: summarizeCodePortion(other) },
       digests,
       fresh,
@@ -95,7 +100,8 @@ const utilities = [
  * appears, so only this order gives the same line counts as the audit.
  */
 function readScripts(bundle: OpenBundle, plan: Plan | null) {
-  const planned = plan?.scripts.map(({ path }) => path) ?? mapEarlierScripts(bundle.plans).keys();
+  const planned =
+    plan?.scripts.map(({ path }) => path) ?? mapOldReleaseScriptsToHosts(bundle.plans).keys();
   const reading = createReadingList();
   const ofJobs = new Set<string>();
   for (const path of new Set([...planned, ...utilities, ...bundle.sums.keys()])) {

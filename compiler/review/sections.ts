@@ -1,6 +1,6 @@
 // Finds the line numbers of a script's own code, and of each library function in it.
 
-import { getGeneratedSection, type ScriptFunction, splitScript } from '../emit/parts.ts';
+import { getTextBeforeSharedFunctions, type ScriptFunction, splitScript } from '../emit/parts.ts';
 
 export interface Section extends ScriptFunction {
   readonly firstLine: number;
@@ -31,7 +31,7 @@ export function locateSections(script: string): Sections {
     offset = start;
     return { name, text, module, file, firstLine: line, lastLine: line + countLines(text) - 1 };
   };
-  const generated = getGeneratedSection(script);
+  const generated = getTextBeforeSharedFunctions(script);
   const { functions, runtime } = splitScript(script);
   return {
     main: locate({ name: 'main section', text: getMainCode(script) }),
@@ -44,7 +44,7 @@ export function locateSections(script: string): Sections {
 
 /** Returns a script's own code. The header and the constants are left out, because they only repeat the inventory. */
 function getMainCode(script: string): string {
-  const generated = getGeneratedSection(script);
+  const generated = getTextBeforeSharedFunctions(script);
   const start = generated.search(/^# ---- main|(?<=\n\n)(?:#.*\n)*\w+\(\) /mu);
   return generated.slice(Math.max(0, start)).trimEnd();
 }

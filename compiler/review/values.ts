@@ -20,7 +20,7 @@ export const hostPresence = 'in the cluster';
  * Lists the values that differ between two plan.json files. Their lists of scripts are skipped, because diff.ts
  * compares the scripts themselves.
  */
-export function changedValues(before: unknown, after: unknown): readonly ValueChange[] {
+export function listChangedValues(before: unknown, after: unknown): readonly ValueChange[] {
   const [old, now] = [flattenPlan(before), flattenPlan(after)];
   const names = [...new Set([...old.keys(), ...now.keys()])];
   return names.flatMap((name) => {

@@ -1,8 +1,8 @@
 // Describes, in plain text, how each setting affects a recovery, and which losses a bundle does not cover.
 
-import { findOwnHost, getRemote } from '../inventory/off-host.ts';
+import { findTargetAmongHosts, getBackupTargetHost } from '../inventory/off-host.ts';
 import { type InventoryText, recoveryObject } from '../inventory/schema.ts';
-import { findBackupZone, formatZoneRisk, listZoneRisks } from '../inventory/zone-risks.ts';
+import { findZoneWithAllBackups, formatZoneRisk, listZoneRisks } from '../inventory/zone-risks.ts';
 import { selectBackupTargets } from '../plan/backup-targets.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Setting } from './list.ts';
@@ -162,8 +162,8 @@ function describeBackupRetention({ before: { schedule, keep } }: InventoryText):
 
 function describeBackupTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): Consequence {
   const target = inventory.before[program] ?? '';
-  const host = program === 'rsync' ? findOwnHost(inventory, target) : null;
-  if (getRemote(target) === null)
+  const host = program === 'rsync' ? findTargetAmongHosts(inventory, target) : null;
+  if (getBackupTargetHost(target) === null)
     return warning(
       'Without a colon, this is a local directory. Unless it is a network share, no backup leaves the host.',
     );
@@ -175,12 +175,12 @@ function describeBackupTarget(inventory: InventoryText, program: 'rsync' | 'rclo
 }
 
 /** Lists the losses that the bundle cannot recover from, and the risks that come from a combination of settings. */
-export function listShortcomings(inventory: InventoryText): readonly Consequence[] {
+export function listUncoveredRisks(inventory: InventoryText): readonly Consequence[] {
   const { hosts, recovery, before } = inventory;
   const isIncident = hosts.some(({ state }) => state !== null);
   const programs = (['rsync', 'rclone'] as const).filter((name) => before[name] !== null);
   const { rsync, rclone, withheld } = selectBackupTargets(before);
-  const backupZone = findBackupZone(inventory);
+  const backupZone = findZoneWithAllBackups(inventory);
   const shortcomings = [
     ...listZoneRisks(inventory).map((risk) => warning(formatZoneRisk(risk))),
     (isIncident || recovery.host !== null) &&

@@ -55,7 +55,7 @@ export async function inspectTools(directory: string): Promise<Inspected> {
 }
 
 /** Keeps only those fields of each tool that plan.json records. */
-export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
+export function toPlanToolEntries(tools: readonly FoundTool[]): readonly BundledTool[] {
   return tools.map(({ name, architecture, version, sha256 }) => ({
     name,
     architecture,
@@ -65,7 +65,7 @@ export function asPlanned(tools: readonly FoundTool[]): readonly BundledTool[] {
 }
 
 /** Reads each tool's binary for the bundle. Throws if a binary has changed since it was inspected. */
-export function* toolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
+export function* readToolFiles(tools: readonly FoundTool[]): Generator<ToolFile> {
   for (const tool of tools) {
     const read = readFileBytes(tool.file, maxToolBytes);
     if (!read.ok) throw new Error(`${tool.file}: ${read.reason}`);

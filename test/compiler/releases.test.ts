@@ -16,7 +16,7 @@ import { createProgram } from '../../compiler/cli/program.ts';
 import { packBundle } from '../../compiler/pack/pack.ts';
 import { verifyBundle } from '../../compiler/pack/verify.ts';
 import { getRelease } from '../../compiler/package/version.ts';
-import { chooseFromEvidence } from '../../compiler/pipeline/choose.ts';
+import { chooseHostFromReports } from '../../compiler/pipeline/choose.ts';
 import { compileFile, emitFromPlan, readPlanFile } from '../../compiler/pipeline/compile.ts';
 import { readRecord } from '../../compiler/record/read.ts';
 import { buildTimeline, formatTimeline } from '../../compiler/record/timeline.ts';
@@ -313,7 +313,7 @@ describe('files written by 53a20cd', () => {
       now: Date.now() / 1000,
     };
     const inventory = join(place, '53a20cd/lost/inventory.json');
-    const chosen = await chooseFromEvidence(
+    const chosen = await chooseHostFromReports(
       [left('evidence-host-1.json')],
       inventory,
       request,

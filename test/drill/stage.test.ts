@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { assert, expect, onTestFinished, test } from 'vitest';
 import { loadBundle } from '../../compiler/drill/bundle.ts';
 import { openSandbox } from '../../compiler/drill/sandbox.ts';
-import { chooseIncident, stageDrill } from '../../compiler/drill/stage.ts';
+import { chooseIncident, setUpDrill } from '../../compiler/drill/stage.ts';
 import { readWorld } from '../../compiler/drill/world.ts';
 
 test('the sample database of a large cluster runs on the servers and on ten client hosts', async () => {
@@ -23,7 +23,7 @@ test('the sample database of a large cluster runs on the servers and on ten clie
   assert(bundle.ok && sandbox.ok);
   onTestFinished(sandbox.close);
 
-  stageDrill(bundle, chooseIncident(bundle, 'return'));
+  setUpDrill(bundle, chooseIncident(bundle, 'return'));
 
   const { instances } = JSON.parse(readWorld('state/database/app.json'));
   expect(new Set(instances.map(({ host_id }: { host_id: string }) => host_id))).toEqual(

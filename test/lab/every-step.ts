@@ -6,14 +6,18 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   addOptions,
+  createRecoverStep,
   formatStep,
   operate,
   type Rule,
   type Run,
-  recoverOn,
   type Step,
 } from '../../compiler/drill/operator/operator.ts';
-import { finish, logIn, visitMissingHost } from '../../compiler/drill/operator/rules.ts';
+import {
+  createMissingHostRule,
+  createNextHostRule,
+  finish,
+} from '../../compiler/drill/operator/rules.ts';
 import { readRecord } from '../../compiler/record/read.ts';
 import { buildTimeline } from '../../compiler/record/timeline.ts';
 import { type Cluster, type Host, hostOf } from './cluster.ts';
@@ -106,8 +110,8 @@ export async function recoverThroughCuts(site: Site): Promise<string> {
   const rules = [
     repeatAfterCut,
     finish,
-    logIn(({ step }) => [step]),
-    visitMissingHost(({ step }) => [step]),
+    createNextHostRule(({ step }) => [step]),
+    createMissingHostRule(({ step }) => [step]),
     ...site.rules,
     waitLonger,
     waitForRestart(note),
@@ -116,7 +120,7 @@ export async function recoverThroughCuts(site: Site): Promise<string> {
   const replace = site.replaced.length > 0 ? ` --replace ${site.replaced.join()}` : '';
   await operate(
     { run, rules, maxCommands: 1000 },
-    recoverOn('host-1', `--fenced ${lost}${replace}`),
+    createRecoverStep('host-1', `--fenced ${lost}${replace}`),
   ).catch((error: Error) => {
     throw new Error(`after ${cuts.length} power cuts: ${error.message}`);
   });

@@ -2,18 +2,18 @@
 
 import {
   addOptions,
+  createRecoverStep,
   operate,
   type Rule,
-  recoverOn,
   type Step,
 } from '../../compiler/drill/operator/operator.ts';
 import {
-  fetchToken,
+  createJoinTokenRule,
+  createMissingHostRule,
+  createNextHostRule,
   findMissingHost,
   finish,
-  logIn,
   type Travel,
-  visitMissingHost,
   waitLonger,
 } from '../../compiler/drill/operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from './cluster.ts';
@@ -39,7 +39,11 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
 
   async function arrive(script: Script, options: readonly string[]): Promise<Step> {
     await story.before?.(script, operator);
-    return addOptions(recoverOn(script.host), ...options, ...(story.options?.(script) ?? []));
+    return addOptions(
+      createRecoverStep(script.host),
+      ...options,
+      ...(story.options?.(script) ?? []),
+    );
   }
 
   const travel: Travel = async ({ step: { host, options }, due }, { output }) => {
@@ -82,9 +86,9 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
       rules: [
         returnToNewMachine,
         finish,
-        logIn(travel),
-        visitMissingHost(travel),
-        fetchToken(copyToken),
+        createNextHostRule(travel),
+        createMissingHostRule(travel),
+        createJoinTokenRule(copyToken),
         waitLonger,
         retry,
       ],

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
-import { emitBundle, withTools } from '../../compiler/pipeline/assemble.ts';
+import { addToolFiles, emitBundle } from '../../compiler/pipeline/assemble.ts';
 import { withDigest } from '../../compiler/plan/digest.ts';
 import { readPlan } from '../../compiler/plan/read.ts';
 import { toolNames, toolPath } from '../../compiler/tools/tool.ts';
@@ -29,7 +29,7 @@ const carried = tools.map((tool, index) => ({
   bytes: files[index]?.bytes ?? Buffer.alloc(0),
 }));
 const inventory = readFileSync(join(bundle, 'inventory.json'), 'utf8');
-const contents = withTools(
+const contents = addToolFiles(
   emitBundle(withDigest({ ...read.plan, tools }), inventory, loadTemplates()),
   carried,
 );

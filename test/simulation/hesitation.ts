@@ -8,7 +8,7 @@ import {
   findAnswer,
   getCorrectDecision,
 } from '../../compiler/drill/operator/answers.ts';
-import { type Rule, recoverOn, type Step } from '../../compiler/drill/operator/operator.ts';
+import { createRecoverStep, type Rule, type Step } from '../../compiler/drill/operator/operator.ts';
 import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
 import {
   changeWorld,
@@ -96,7 +96,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
   function goAstray({ host }: Step): Step | undefined {
     const others = hosts.filter(({ id }) => id !== host && readHost(id, 'power') === 'on');
     if (others.length === 0 || !hesitates('wrong-host', 15)) return undefined;
-    return recoverOn(random.pick(`host ${draws}`, others).id);
+    return createRecoverStep(random.pick(`host ${draws}`, others).id);
   }
 
   /** A server of the restored cluster reboots just before the operator types there, so it is still starting. */
@@ -123,7 +123,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     if (hesitates('power-on', 30)) powerOnUnasked();
     return [
       absent?.some((id) => getCorrectDecision(notes, id) !== 'return')
-        ? recoverOn(notes.recoveryHost)
+        ? createRecoverStep(notes.recoveryHost)
         : step,
     ];
   };

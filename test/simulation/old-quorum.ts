@@ -1,7 +1,12 @@
 // On systemd without the start guard, an operator who powers the old servers on together causes a split brain.
 
 import { Finding } from '../../compiler/drill/invariants.ts';
-import { changeWorld, drainLines, type Result, readHost } from '../../compiler/drill/world.ts';
+import {
+  changeWorld,
+  type Result,
+  readAndClearLines,
+  readHost,
+} from '../../compiler/drill/world.ts';
 import type { Scenario } from './scenario.ts';
 
 /** Returns a function that is shown each run, and strikes once, after the run that has restored quorum. */
@@ -12,7 +17,9 @@ export function planOldQuorum({ formsOldQuorum, hosts }: Scenario) {
     isPending = false;
     const returning = hosts.filter(({ outcome }) => outcome === 'returning');
     changeWorld(`${returning.map(({ id }) => `switched_on ${id}`).join('; ')}; tick 20`);
-    const [unexpected] = drainLines('violations').filter((line) => !line.startsWith('split brain'));
+    const [unexpected] = readAndClearLines('violations').filter(
+      (line) => !line.startsWith('split brain'),
+    );
     if (unexpected !== undefined) throw new Finding(unexpected);
     return ['old-quorum'];
   };

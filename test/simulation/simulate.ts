@@ -1,12 +1,12 @@
 // Plays one seed: the operator runs commands and faults strike, until the recovery ends or an invariant breaks.
 
 import {
-  checkFinished,
+  checkNoSafetyViolation,
+  checkNoWorkRemains,
   checkQuorumReturned,
-  checkRefusal,
+  checkRefusalChangedNothing,
   checkSecrets,
   checkShellErrors,
-  checkViolations,
   checkWrites,
   Finding,
   findReportedLosses,
@@ -14,22 +14,27 @@ import {
 import { listRules, type Notes } from '../../compiler/drill/operator/advice.ts';
 import {
   confirmFinished,
+  createRecoverStep,
   type Ending,
   getOption,
   operate,
   type Rule,
-  recoverOn,
   type Step,
   setOption,
 } from '../../compiler/drill/operator/operator.ts';
 import { followPromotionAdvice } from '../../compiler/drill/operator/promotion-advice.ts';
 import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
-import { checkRows, checkVerdict, openLedger, updateLedger } from '../../compiler/drill/rows.ts';
+import {
+  checkOkMeansEqualRows,
+  checkRows,
+  startTrackingRows,
+  trackRowWarnings,
+} from '../../compiler/drill/rows.ts';
 import {
   changeWorld,
-  drainLines,
   listWorld,
   type Result,
+  readAndClearLines,
   runOnHost,
 } from '../../compiler/drill/world.ts';
 import { checkFacts } from './facts.ts';
@@ -48,18 +53,18 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   const { firstHost } = scenario;
   const notes: Notes = { incident: scenario, backup: offsiteBackup, recoveryHost: firstHost };
   const reportedLosses = new Set<string>();
-  const ledger = openLedger(scenario);
+  const ledger = startTrackingRows(scenario);
   const formOldQuorum = planOldQuorum(scenario);
   let outcomes: string[] = [];
   let faults: readonly string[] = [];
   const person = scenario.isHesitant ? createHesitantOperator(notes, scenario.seed) : undefined;
-  let last = recoverOn(firstHost, person === undefined ? getFirstOptions(scenario) : '');
+  let last = createRecoverStep(firstHost, person === undefined ? getFirstOptions(scenario) : '');
   const watcher =
     person === undefined
       ? undefined
       : watchStatus(
           scenario.hosts.map(({ id }) => id),
-          (host) => formatCommand(scenario, notes, recoverOn(host, '--status')),
+          (host) => formatCommand(scenario, notes, createRecoverStep(host, '--status')),
         );
 
   async function type(step: Step, isAstray = false): Promise<Result> {
@@ -92,9 +97,9 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     for (const event of person?.rebootUnasked(step) ?? []) print(`FAULT ${event}`);
     await watcher?.askEveryHost(print);
     const result = await type(step, isAstray);
-    faults = drainLines('injected');
+    faults = readAndClearLines('injected');
     const disturbances = [...(person?.drainHesitations() ?? []), ...faults];
-    checkViolations(faults.length > 0);
+    checkNoSafetyViolation(faults.length > 0);
     disturbances.push(...formOldQuorum(result));
     for (const fault of disturbances) print(`FAULT ${fault}`);
 
@@ -102,10 +107,10 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     watcher?.checkRun(step.host, result, disturbances.length === 0, isPlain);
     checkSecrets(result);
     checkShellErrors(result.output);
-    checkRefusal(result);
-    checkVerdict(result);
+    checkRefusalChangedNothing(result);
+    checkOkMeansEqualRows(result);
     checkFacts(bundlesDirectory);
-    updateLedger(ledger, commandLine, result);
+    trackRowWarnings(ledger, commandLine, result);
     for (const write of findReportedLosses(commandLine, result)) reportedLosses.add(write);
 
     const outcome = `${step.host} ${commandLine}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? getClosingLine(result.output)}`;
@@ -131,8 +136,8 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
 
   await watcher?.askEveryHost(print);
   changeWorld('settle_events');
-  checkViolations(false);
-  if (ending === 'finished') checkFinished(scenario, notes.recoveryHost);
+  checkNoSafetyViolation(false);
+  if (ending === 'finished') checkNoWorkRemains(scenario, notes.recoveryHost);
   else checkQuorumReturned(scenario);
   if (ending === 'finished') checkRows(ledger);
   checkWrites(scenario, reportedLosses);

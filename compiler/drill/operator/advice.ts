@@ -7,15 +7,15 @@ import { Finding } from '../invariants.ts';
 import { changeWorld, readHost, readWorld, runOnHost } from '../world.ts';
 import {
   addOptions,
+  createRecoverStep,
   getOption,
   type Reaction,
   type Rule,
-  recoverOn,
   type Situation,
   type Step,
   setOption,
 } from './operator.ts';
-import { finish, getClosingLine, isFinished, logIn } from './rules.ts';
+import { createNextHostRule, finish, getClosingLine, isFinished } from './rules.ts';
 
 /** What the scripted operator knows about the incident, and remembers between commands. */
 export interface Notes {
@@ -83,25 +83,25 @@ function createRemovalStep(situation: Context, hosts: readonly string[], flag = 
   if (intact !== undefined && situation.notes.incident.rejoin !== 'guide') {
     throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
   }
-  return recoverOn(situation.notes.recoveryHost, `${flag} ${hosts.join(',')}`);
+  return createRecoverStep(situation.notes.recoveryHost, `${flag} ${hosts.join(',')}`);
 }
 
 /**
  * Returns the step that continues the recovery on `host`. If that host no longer exists, returns the alternative that
  * the script has printed. Throws if the script has printed no alternative.
  */
-function continueOnHost(situation: Context, host: string, printed = recoverOn(host)): Step {
+function continueOnHost(situation: Context, host: string, printed = createRecoverStep(host)): Step {
   if (getHostOutcome(situation, host) !== 'gone') return printed;
   // On a terminal, recover.sh offers the alternative as an answer to its prompt, and not as a command.
   if (situation.output.includes(`If ${host} will not return after all`))
-    return recoverOn(situation.notes.recoveryHost);
+    return createRecoverStep(situation.notes.recoveryHost);
   const named = [...situation.output.matchAll(/recover\.sh((?: --(?:replace|retire) [\w,-]+)+)/gu)]
     .map(([, options = '']) => options)
     .findLast((options) => options.split(/[ ,]/u).includes(host));
   if (named === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
   }
-  return acceptRemovalStep(situation, recoverOn(situation.notes.recoveryHost, named));
+  return acceptRemovalStep(situation, createRecoverStep(situation.notes.recoveryHost, named));
 }
 
 /**
@@ -143,7 +143,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, host) =>
       hasLostDisk(situation, host)
         ? [addOptions(situation.step, '--remove-running', host)]
-        : [recoverOn(host)],
+        : [createRecoverStep(host)],
   ],
   [
     /add --data-lost (\S+)/u,
@@ -172,7 +172,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its (?:bundle|scripts)/u,
     ({ step }, undo, host) => [
       ...(undo ? [{ ...step, script: undo, options: [] }] : []),
-      recoverOn(host, `--recovery-host ${host}`),
+      createRecoverStep(host, `--recovery-host ${host}`),
     ],
   ],
   [
@@ -215,7 +215,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [/Fix: keep that cluster and roll back here with (\S+),/u, runScriptThenRetry],
   [
     /Fix: keep (?:it|that cluster);/u,
-    ({ notes, later }) => (later.length > 0 ? [] : [recoverOn(notes.recoveryHost)]),
+    ({ notes, later }) => (later.length > 0 ? [] : [createRecoverStep(notes.recoveryHost)]),
   ],
   [
     /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+\/[1-4]-\w+\.sh|rollback\.sh) (?:again|first)/u,
@@ -233,7 +233,8 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, list) => {
       const hosts = list.split(',');
       const intact = hosts.filter((host) => !hasLostDisk(situation, host));
-      if (intact.length > 0) return [...intact.map((host) => recoverOn(host)), situation.step];
+      if (intact.length > 0)
+        return [...intact.map((host) => createRecoverStep(host)), situation.step];
       return retryWithOption(
         situation,
         '--also',
@@ -246,7 +247,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, list) => {
       const hosts = list.split(',');
       const intact = hosts.find((host) => !hasLostDisk(situation, host));
-      return [intact ? recoverOn(intact) : createRemovalStep(situation, hosts)];
+      return [intact ? createRecoverStep(intact) : createRemovalStep(situation, hosts)];
     },
   ],
   [
@@ -263,7 +264,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     /Fix: run on \S+: bash recover\.sh --replace (\S+) --remove-running \S+; then on/u,
     (situation, host) => [
       addOptions(createRemovalStep(situation, [host]), '--remove-running', host),
-      recoverOn(host),
+      createRecoverStep(host),
     ],
   ],
   [
@@ -273,7 +274,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
       if (situation.notes.triedClient === host) changeWorld(`rebooted ${host}`);
       situation.notes.triedClient = host;
       changeWorld(`switched_on ${host}; tick 60`);
-      return [recoverOn(host), situation.step];
+      return [createRecoverStep(host), situation.step];
     },
   ],
   [
@@ -308,7 +309,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /If docker node ls fails on (\S+), first run bash recover\.sh/u,
     ({ step }, host) =>
-      readHost(host, 'swarm') === 'manager' ? waitAndRetry() : [recoverOn(host), step],
+      readHost(host, 'swarm') === 'manager' ? waitAndRetry() : [createRecoverStep(host), step],
   ],
   [/Fix: .*run (?:this script|recover\.sh) again/iu, waitAndRetry],
 ];
@@ -320,7 +321,7 @@ export function listRules(notes: Notes): readonly Rule[] {
     if (moved !== undefined) notes.moved = moved;
     return undefined;
   };
-  const handOver = logIn(({ step }, situation) => {
+  const handOver = createNextHostRule(({ step }, situation) => {
     const context = { ...situation, notes };
     const gone = getOption(step, '--replace') ?? getOption(step, '--retire');
     if (gone === undefined) return [continueOnHost(context, step.host, step)];

@@ -1,7 +1,7 @@
 // Parses the output of recover.sh when it asks which of a database node's diverged instances should be the primary.
 
 /** Returns the instances on offer for a node such as `app:n1`. The instance with the most unique commits is first. */
-export function readChoices(output: string, scope: string) {
+export function parsePrimaryCandidates(output: string, scope: string) {
   const screens = output.split(`${scope} stays read-only until you choose its primary`).slice(1);
   const [screen = ''] = screens.at(-1)?.split('that you do not keep') ?? [];
   const choices = screen.matchAll(

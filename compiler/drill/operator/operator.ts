@@ -88,7 +88,7 @@ export async function confirmFinished(run: Adapter['run'], last: Step): Promise<
 }
 
 /** Describes a run of recover.sh on a host, without starting it. `options` has its options, separated by spaces. */
-export function recoverOn(host: string, options = ''): Step {
+export function createRecoverStep(host: string, options = ''): Step {
   return { host, script: 'recover.sh', options: options.split(' ').filter(Boolean) };
 }
 

@@ -3,8 +3,8 @@
 
 import { changeWorld, readHost } from '../world.ts';
 import type { Notes } from './advice.ts';
-import { readChoices } from './choices.ts';
-import { getOption, recoverOn, type Situation, type Step, setOption } from './operator.ts';
+import { parsePrimaryCandidates } from './choices.ts';
+import { createRecoverStep, getOption, type Situation, type Step, setOption } from './operator.ts';
 
 /**
  * Follows the advice about a held database node, including any systemctl commands for other hosts. Returns the steps to
@@ -30,13 +30,15 @@ export function followPromotionAdvice(
     const list = [getOption(step, '--stopped') ?? [], stopped].flat().join();
     return [setOption(step, '--stopped', list)];
   }
-  const [best] = readChoices(report, 'app:n1');
+  const [best] = parsePrimaryCandidates(report, 'app:n1');
   if (best !== undefined) {
-    return isStuck ? [recoverOn(best.host, best.options), recoverOn(recoveryHost)] : [];
+    return isStuck
+      ? [createRecoverStep(best.host, best.options), createRecoverStep(recoveryHost)]
+      : [];
   }
   const [host, named] = find(/run on (\S+): bash recover\.sh --promote (\S+)/u);
   if (host !== undefined && named !== undefined)
-    return [recoverOn(host, `--promote ${named}`), recoverOn(recoveryHost)];
+    return [createRecoverStep(host, `--promote ${named}`), createRecoverStep(recoveryHost)];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
   // If addresses have changed, waiting cannot help under `rejoin: guide`. An instance learns the new addresses only
   // when its host is reattached, and that setting never reattaches a host.
@@ -47,7 +49,7 @@ export function followPromotionAdvice(
     (incident.replica?.isOperatorImpatient || isCutOff) &&
     getOption(step, '--promote') === undefined
   ) {
-    return [recoverOn(step.host, `--promote ${forced}`)];
+    return [createRecoverStep(step.host, `--promote ${forced}`)];
   }
   const [awaited] = find(
     /(?:stays read-only until \S+|waiting for its data to be checked: run bash recover\.sh) on ([\w-]+)/u,
@@ -56,8 +58,10 @@ export function followPromotionAdvice(
   const outcome = incident.hosts.find(({ id }) => id === awaited)?.outcome;
   if (outcome === 'gone' || (outcome === 'replaced' && readHost(awaited, 'joined') === '')) {
     const gone = [getOption(step, '--replace') ?? [], awaited].flat().join();
-    return [setOption({ ...recoverOn(recoveryHost), options: step.options }, '--replace', gone)];
+    return [
+      setOption({ ...createRecoverStep(recoveryHost), options: step.options }, '--replace', gone),
+    ];
   }
   changeWorld(`visit ${awaited}`);
-  return incident.rejoin === 'guide' ? [step] : [recoverOn(awaited), step];
+  return incident.rejoin === 'guide' ? [step] : [createRecoverStep(awaited), step];
 }

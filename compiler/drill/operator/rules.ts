@@ -2,9 +2,9 @@
 
 import {
   addOptions,
+  createRecoverStep,
   type Rule,
   type Run,
-  recoverOn,
   type Situation,
   type Step,
   setOption,
@@ -39,13 +39,13 @@ export const isFinished = ({ status, output }: Run): boolean =>
 export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
 
 /** Returns a rule that follows the output's last line: log in to the named host, and run the printed command. */
-export function logIn(travel: Travel): Rule {
+export function createNextHostRule(travel: Travel): Rule {
   return (situation) => {
     const handOver =
       /Next: (?:(\S+(?: --target \S+)?)[.,] )?(?:Log in to|here on) ([^\s,]+).* run: bash recover\.sh(.*)$/u;
     const [, due, host, options] = handOver.exec(getClosingLine(situation.output)) ?? [];
     if (host === undefined) return undefined;
-    return travel({ step: recoverOn(host, options), due }, situation);
+    return travel({ step: createRecoverStep(host, options), due }, situation);
   };
 }
 
@@ -53,10 +53,10 @@ export function logIn(travel: Travel): Rule {
 export const findMissingHost = (output: string): string | undefined =>
   /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
 
-export function visitMissingHost(travel: Travel): Rule {
+export function createMissingHostRule(travel: Travel): Rule {
   return (situation) => {
     const host = findMissingHost(situation.output);
-    return host === undefined ? undefined : travel({ step: recoverOn(host) }, situation);
+    return host === undefined ? undefined : travel({ step: createRecoverStep(host) }, situation);
   };
 }
 
@@ -70,7 +70,9 @@ export const waitLonger: Rule = ({ step, output }) => {
  * Returns a rule that supplies the Swarm's join token when a script asks for it. The function `copy` must copy the
  * token from a manager to the host, and return the path of the copy.
  */
-export function fetchToken(copy: (manager: string, host: string) => Promise<string>): Rule {
+export function createJoinTokenRule(
+  copy: (manager: string, host: string) => Promise<string>,
+): Rule {
   return async ({ step, output }) => {
     const manager = /Fix: on (\S+), run: docker swarm join-token/u.exec(output)?.[1];
     if (manager === undefined || step.options.includes('--swarm-token-file')) return undefined;

@@ -24,7 +24,7 @@ const takesVariableNames = /^(?:declare|local|mapfile|read|unset)$/u;
 export type ChangingFunctions = ReadonlyMap<string, BashFunction>;
 
 /** Returns the functions that declare a change to a host, and all of their direct and indirect callers. */
-export function findChangingFunctions(library: readonly BashFunction[]): ChangingFunctions {
+export function findFunctionsWithChanges(library: readonly BashFunction[]): ChangingFunctions {
   const changing = new Set(library.filter(declaresChange).map(({ name }) => name));
   for (const callee of changing) {
     for (const { name, words } of library) if (words.has(callee)) changing.add(name);

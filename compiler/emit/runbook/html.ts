@@ -4,7 +4,7 @@ import { renderHtml } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { buildQuorumDiagrams } from './diagrams.ts';
 import { convertMarkdownToHtml } from './markdown.ts';
-import { buildPolicy, linkToHtmlPages } from './page.ts';
+import { buildContentSecurityPolicy, linkToHtmlPages } from './page.ts';
 import { emitRunbook, type RunbookView } from './runbook.ts';
 
 export function emitRunbookHtml(view: RunbookView, templates: Templates): string {
@@ -13,7 +13,7 @@ export function emitRunbookHtml(view: RunbookView, templates: Templates): string
   return renderHtml(templates.runbookPage, {
     ...view,
     style,
-    policy: buildPolicy(style),
+    policy: buildContentSecurityPolicy(style),
     sections,
     diagrams: buildQuorumDiagrams(view),
     intro: { html: linkToHtmlPages(intro) },

@@ -7,7 +7,7 @@ import { convertMarkdownToHtml } from './markdown.ts';
  * Builds a Content Security Policy that allows only this style sheet, so that injected markup cannot run or load
  * anything.
  */
-export function buildPolicy(style: string): string {
+export function buildContentSecurityPolicy(style: string): string {
   const digest = createHash('sha256').update(style).digest('base64');
   return `default-src 'none'; style-src 'sha256-${digest}'; base-uri 'none'; form-action 'none'`;
 }

@@ -1,7 +1,7 @@
 // Builds the runbook and the README of a bundle.
 
 import { formatHostState, type Host } from '../../cluster/hosts.ts';
-import { runName } from '../../plan/addresses.ts';
+import { getRecoveryName } from '../../plan/addresses.ts';
 import type { Plan, Role } from '../../plan/ir.ts';
 import { jobs } from '../../plan/jobs.ts';
 import { hasDisk } from '../../plan/scripts.ts';
@@ -13,7 +13,7 @@ import {
 } from '../../plan/steps.ts';
 import type { ScriptSummary } from '../parts.ts';
 import { render } from '../render.ts';
-import { backupView } from '../scripts/backup-view.ts';
+import { buildBackupView } from '../scripts/backup-view.ts';
 import type { Templates } from '../templates.ts';
 import { code, type Inline, joinSpans, sentence } from './inline.ts';
 import { listCaveats, listRequirements } from './prerequisites.ts';
@@ -79,7 +79,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
     removals: cluster.hosts.flatMap(({ id }) => listRemovalScripts(id, findScripts)),
     first: commands[0]?.path ?? '',
     cronJobs: listCronJobs(plan),
-    backupDirectory: `plan-recovery/${runName(plan, recovery.host)}-1/before`,
+    backupDirectory: `plan-recovery/${getRecoveryName(plan, recovery.host)}-1/before`,
     oldServices: isTotalLoss ? [] : servers.map(({ service }) => service),
   };
 }
@@ -176,7 +176,7 @@ function listRemovalScripts(id: string, findScripts: FindScripts) {
 }
 
 function listCronJobs(plan: Plan) {
-  const { cron } = backupView(plan).backup;
+  const { cron } = buildBackupView(plan).backup;
   return (['snapshot', 'rehearse'] as const).map((role) => ({
     path: jobs[role].file,
     schedule: cron[role],

@@ -5,7 +5,7 @@ import type { Plan } from '../../plan/ir.ts';
 import { pluralize } from '../../text/pluralize.ts';
 
 /** Returns the values about backups that templates read, such as the schedule and the off-host destinations. */
-export function backupView({ cluster: { before, api } }: Plan) {
+export function buildBackupView({ cluster: { before, api } }: Plan) {
   const hourly = before.schedule === 'hourly';
   const backupHour = hourly ? '*' : formatHour(before.hour);
   const rehearsalHour = formatHour(before.hour + 1);

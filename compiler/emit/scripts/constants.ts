@@ -1,8 +1,15 @@
 // The constants that bash functions read. A script declares only those that it uses.
 
 import type { Host } from '../../cluster/hosts.ts';
-import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
-import { digestFamily } from '../../plan/identity.ts';
+import {
+  apiUrl,
+  clientUrl,
+  getCurlTlsOptions,
+  getRecoveryName,
+  peerUrl,
+  swarmAddress,
+} from '../../plan/addresses.ts';
+import { digestWithoutDeadlines } from '../../plan/identity.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { getScriptPath } from '../../plan/jobs.ts';
 import { hasDisk } from '../../plan/scripts.ts';
@@ -26,7 +33,7 @@ export function getClusterConstants(plan: Plan): Constants {
   return {
     CLUSTER: cluster.name,
     RUN_DIGEST: plan.runDigest.slice(0, 12),
-    PLAN_FAMILY: digestFamily(plan),
+    PLAN_FAMILY: digestWithoutDeadlines(plan),
     RECOVERY_HOSTS: listRecoveryHosts(plan),
     OTHER_BUNDLE_ADVICE:
       recovery.host === null
@@ -41,7 +48,7 @@ export function getClusterConstants(plan: Plan): Constants {
     ...Object.fromEntries(
       deadlines.map(([name, seconds]) => [`DEADLINE_${name.toUpperCase()}`, String(seconds)]),
     ),
-    API_TLS: apiTls(cluster.api),
+    API_TLS: getCurlTlsOptions(cluster.api),
     // Each entry has a tool's checksum and path, as sha256sum prints them.
     BUNDLED_TOOLS: (plan.tools ?? []).map(
       ({ sha256, architecture, name }) => `${sha256}  ${architecture}/${name}`,
@@ -118,7 +125,7 @@ export function getRecoveryConstants(plan: Plan, host: Host): Constants {
         : [],
     );
   return {
-    PLAN: runName(plan, host.id),
+    PLAN: getRecoveryName(plan, host.id),
     RECOVERY_HOST: host.id,
     RECOVERY_API: apiUrl(plan.cluster.api, host),
     RECOVERY_ETCD: clientUrl(host),

@@ -3,16 +3,16 @@
 import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { memoize } from '../../text/memoize.ts';
-import { type ChangingFunctions, findChangingFunctions } from '../changes/collect.ts';
+import { type ChangingFunctions, findFunctionsWithChanges } from '../changes/collect.ts';
 import type { Constants } from '../changes/scope.ts';
-import { formatContents, parseHeadedFunctions } from '../headings.ts';
+import { formatContents, parseFunctionsWithHeadings } from '../headings.ts';
 import { joinFunctions } from '../parts.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { declareConstants, getClusterConstants, getHostTables } from './constants.ts';
 import { formatOptions, getOptionSyntax, type Option } from './option.ts';
 import { arrangeChapters } from './order.ts';
-import { describeOwnership } from './ownership.ts';
+import { describeGlobalsAndState } from './ownership.ts';
 import { buildPlanView } from './view.ts';
 
 interface Dependencies {
@@ -24,7 +24,7 @@ interface Dependencies {
   readonly changing: ChangingFunctions;
 }
 
-const parseLibrary = memoize(parseHeadedFunctions);
+const parseLibrary = memoize(parseFunctionsWithHeadings);
 
 /**
  * Separates two libraries of bash functions that are joined into one cache key. Each library can then be parsed and
@@ -49,12 +49,12 @@ const getDependencyResolver = memoize((librarySource) => {
     const headed = library.filter(({ definition }) => isReached.has(definition));
     const addStateToHeading = memoize((module) => {
       const functions = headed.flatMap((each) => (each.module === module ? each.definition : []));
-      return [module, ...describeOwnership(functions)].join('\n');
+      return [module, ...describeGlobalsAndState(functions)].join('\n');
     });
     const linked = headed.map(({ definition: { name, text }, module, file }) => {
       return { name, text, module: addStateToHeading(module), file };
     });
-    const changing = findChangingFunctions(reached);
+    const changing = findFunctionsWithChanges(reached);
     const chapters = arrangeChapters(source, linked, changing);
     return {
       functions: joinFunctions(chapters),

@@ -11,7 +11,7 @@ type Command = Extract<Outline, { kind: 'command' }>;
  * Returns comment lines that list the global variables that these functions set, and the files and etcd keys that they
  * use.
  */
-export function describeOwnership(functions: readonly BashFunction[]): readonly string[] {
+export function describeGlobalsAndState(functions: readonly BashFunction[]): readonly string[] {
   const owned = functions.map(({ text }) => listGlobalsAndState(text));
   const list = (label: string, kind: keyof (typeof owned)[number]) =>
     formatList(

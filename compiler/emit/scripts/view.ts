@@ -4,7 +4,7 @@ import type { Host } from '../../cluster/hosts.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { getFirstRecoveryHost } from '../../plan/steps.ts';
 import { getSetting } from '../../settings/list.ts';
-import { backupView } from './backup-view.ts';
+import { buildBackupView } from './backup-view.ts';
 
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
 
@@ -21,7 +21,7 @@ export function buildPlanView(plan: Plan) {
   const totalLoss = cluster.hosts.some(({ id, state }) => id === first && state === 'replaced');
   const usesLocalData = !totalLoss && (source === 'freshest' || source === 'salvage');
   return {
-    ...backupView(plan),
+    ...buildBackupView(plan),
     cluster: cluster.name,
     swarm,
     systemd: !swarm,

@@ -52,7 +52,7 @@ export function markHostsLost<H extends Partial<Pick<PlacedHost, 'id' | 'state' 
 }
 
 /** Returns the names in `--lost` that are neither a host nor a zone. */
-export function listUnknownLost({ hosts, lost }: Draft): readonly string[] {
+export function listUnknownLostNames({ hosts, lost }: Draft): readonly string[] {
   const known = new Set(hosts.flatMap(({ id, zone }) => [id, zone]));
   return [...new Set(lost)].filter((name) => name !== '' && !known.has(name));
 }
@@ -119,6 +119,6 @@ export function normalizeAddress(address: string): string {
   return canonicalAddress(address) ?? address;
 }
 
-export function hostLabel({ id, index }: DraftHost): string {
+export function formatHostName({ id, index }: DraftHost): string {
   return id ?? `hosts[${index}]`;
 }

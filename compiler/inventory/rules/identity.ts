@@ -5,9 +5,9 @@ import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import {
   type Draft,
   findDuplicates,
-  hostLabel,
+  formatHostName,
   listHostIds,
-  listUnknownLost,
+  listUnknownLostNames,
   normalizeAddress,
   type Reporter,
   type Rule,
@@ -38,7 +38,7 @@ function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnos
     })
     .map(({ host, first }) =>
       report('INV024', ['hosts', host.index, 'machineId'], {
-        what: `${hostLabel(host)} has the same machine id as ${hostLabel(first)}`,
+        what: `${formatHostName(host)} has the same machine id as ${formatHostName(first)}`,
         why: 'Scripts use the machine id to refuse to run on the wrong host.',
         remedy:
           'Copy /etc/machine-id from each host. If the hosts have the same id, leave both out.',
@@ -60,7 +60,7 @@ function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] 
   }
   const zones = listZones(draft.hosts);
   const orZones = zones.length === 0 ? '' : `; or of these zones: ${zones.join(', ')}`;
-  return listUnknownLost(draft).map((name) =>
+  return listUnknownLostNames(draft).map((name) =>
     report('INV042', null, {
       what: `--lost names "${name}", which is ${zones.length === 0 ? 'not in "hosts"' : 'neither a host nor a zone'}`,
       why: 'Only hosts in the inventory can be marked as lost.',

@@ -8,7 +8,7 @@ import { listAncestors } from '../path.ts';
 import {
   type Draft,
   type DraftHost,
-  hostLabel,
+  formatHostName,
   normalizeAddress,
   type Reporter,
   type Rule,
@@ -46,7 +46,7 @@ function checkUniqueAddresses(draft: Draft, report: Reporter): readonly Diagnost
       if (own.has(key)) {
         found.push(
           report('INV021', path, {
-            what: `${hostLabel(host)} has the address ${address} twice`,
+            what: `${formatHostName(host)} has the address ${address} twice`,
             why: 'Scripts try each address once, in this order.',
             remedy: 'Remove one of the two.',
           }),
@@ -103,7 +103,7 @@ function checkSharedMachine(
   if (pasted !== undefined) {
     return [
       report('INV021', path, {
-        what: `${hostLabel(host)} has the same address ${address} as ${hostLabel(pasted.listener.host)}`,
+        what: `${formatHostName(host)} has the same address ${address} as ${formatHostName(pasted.listener.host)}`,
         why: 'Scripts probe, fence and join hosts by address, so they would reach the wrong host.',
         remedy:
           'Correct the address. If both run on one machine, give each host its own three ports ' +
@@ -115,10 +115,10 @@ function checkSharedMachine(
     return collisions.map(({ role, words, listener }) =>
       report('INV022', ['hosts', host.index, 'ports', role], {
         what:
-          `${words} port ${host.ports?.[role]} of ${hostLabel(host)} is also the ` +
-          `${portLabels[listener.role]} port of ${hostLabel(listener.host)} on ${address}`,
+          `${words} port ${host.ports?.[role]} of ${formatHostName(host)} is also the ` +
+          `${portLabels[listener.role]} port of ${formatHostName(listener.host)} on ${address}`,
         why: 'Two listeners cannot use the same port on one address.',
-        remedy: 'Use six different ports for the six listeners on this address.',
+        remedy: 'Give each host on this address its own API, etcd client and etcd peer ports.',
       }),
     );
   }
@@ -128,7 +128,7 @@ function checkSharedMachine(
     machine.around.get(directory);
   return [
     report('INV023', path, {
-      what: `${hostLabel(host)} and ${hostLabel(machine.first)} share the machine at ${address}`,
+      what: `${formatHostName(host)} and ${formatHostName(machine.first)} share the machine at ${address}`,
       why: 'They fail together. If both are server hosts, the cluster loses two votes at once.',
       remedy: 'Correct the address, unless they really do run on one machine.',
     }),
@@ -138,8 +138,8 @@ function checkSharedMachine(
           report('INV025', ['hosts', host.index, 'dataDirectory'], {
             what:
               directory === neighbour.dataDirectory
-                ? `${hostLabel(host)} and ${hostLabel(neighbour)} share ${directory} at ${address}`
-                : `${hostLabel(host)} (${directory}) and ${hostLabel(neighbour)} (${neighbour.dataDirectory}) have nested data directories at ${address}`,
+                ? `${formatHostName(host)} and ${formatHostName(neighbour)} share ${directory} at ${address}`
+                : `${formatHostName(host)} (${directory}) and ${formatHostName(neighbour)} (${neighbour.dataDirectory}) have nested data directories at ${address}`,
             why: "Moving one host's etcd data would also move the other's.",
             remedy: 'Give each host the data directory that its service mounts.',
           }),
@@ -157,7 +157,7 @@ function checkDistinctPorts(draft: Draft, report: Reporter): readonly Diagnostic
       if (other === undefined) continue;
       found.push(
         report('INV022', ['hosts', host.index, 'ports', role], {
-          what: `${words} port ${host.ports?.[role]} of ${hostLabel(host)} is also its ${other[1]} port`,
+          what: `${words} port ${host.ports?.[role]} of ${formatHostName(host)} is also its ${other[1]} port`,
           why: 'Two listeners cannot use the same port on one address.',
           remedy: 'Use three different ports; the defaults are 3000, 2379 and 2380.',
         }),
@@ -176,7 +176,7 @@ function checkAddressRanges(draft: Draft, report: Reporter): readonly Diagnostic
       const { code, kind } = problem;
       return [
         report(code, ['hosts', host.index, 'addresses', i], {
-          what: `${hostLabel(host)} has the ${kind} address ${address}`,
+          what: `${formatHostName(host)} has the ${kind} address ${address}`,
           why:
             code === 'INV028'
               ? 'Other hosts cannot reliably reach it at this address.'

@@ -6,7 +6,7 @@ import {
   type Draft,
   type DraftHost,
   findDuplicates,
-  hostLabel,
+  formatHostName,
   type Reporter,
   type Rule,
 } from './draft.ts';
@@ -27,7 +27,7 @@ function checkServiceNames(draft: Draft, report: Reporter): readonly Diagnostic[
     .filter((host) => (service(host) ?? '').length > 63)
     .map((host) =>
       report('INV027', ['hosts', host.index, 'id'], {
-        what: `the service of ${hostLabel(host)} would be named ${service(host)}`,
+        what: `the service of ${formatHostName(host)} would be named ${service(host)}`,
         why: 'Swarm allows 63 characters, so the service must have another name.',
         remedy: 'Set "service" to the name that "docker service ls" shows.',
       }),
@@ -38,7 +38,7 @@ function checkServiceNames(draft: Draft, report: Reporter): readonly Diagnostic[
     .filter(({ host }) => host.service !== null || !ids.has(host.index))
     .map(({ host, first }) =>
       report('INV026', ['hosts', host.index, 'service'], {
-        what: `${hostLabel(host)} has the same service ${service(host)} as ${hostLabel(first)}`,
+        what: `${formatHostName(host)} has the same service ${service(host)} as ${formatHostName(first)}`,
         why: 'Stopping one host would also stop the other.',
         remedy: 'Set "service" of each host to the name that "docker service ls" shows.',
       }),
@@ -80,7 +80,7 @@ function checkOrchestratorSettings(draft: Draft, report: Reporter): readonly Dia
       .map((host) =>
         reportUnused(
           ['hosts', host.index, 'service'],
-          `service "${host.service}" of ${hostLabel(host)}`,
+          `service "${host.service}" of ${formatHostName(host)}`,
         ),
       ),
   ];

@@ -11,7 +11,7 @@ import {
 } from '../path.ts';
 import {
   type Draft,
-  hostLabel,
+  formatHostName,
   listPossibleRecoveryHosts,
   type Reporter,
   type Rule,
@@ -34,7 +34,7 @@ function checkDataDirectories(draft: Draft, report: Reporter): readonly Diagnost
     const how = isInside(directory, found) ? 'is in' : 'contains';
     return [
       report('INV051', ['hosts', host.index, 'dataDirectory'], {
-        what: `the data directory ${directory} of ${hostLabel(host)} ${found === directory ? 'is a system directory' : `${how} the system directory ${found}`}`,
+        what: `the data directory ${directory} of ${formatHostName(host)} ${found === directory ? 'is a system directory' : `${how} the system directory ${found}`}`,
         why: 'Scripts rename the contents of the data directory and change their owner.',
         remedy: 'Use the PGEDGE_DATA_DIR of the service, such as /data/pgedge/control-plane.',
       }),
@@ -109,7 +109,7 @@ function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Dia
       if (part === undefined) continue;
       return [
         report('INV053', path, {
-          what: `${name} is in ${host.dataDirectory}/${part} of ${hostLabel(host)}`,
+          what: `${name} is in ${host.dataDirectory}/${part} of ${formatHostName(host)}`,
           why: 'The recovery renames this directory, so the path would stop working.',
           remedy: 'Copy it to another directory, and use its path there.',
         }),

@@ -5,9 +5,9 @@ import type { Path } from '../json.ts';
 import {
   type Draft,
   type DraftHost,
-  hostLabel,
+  formatHostName,
   listHostIds,
-  listUnknownLost,
+  listUnknownLostNames,
   listVoters,
   type Reporter,
   type Rule,
@@ -37,7 +37,7 @@ function checkRecoveryHost(draft: Draft, report: Reporter): readonly Diagnostic[
 
 function reportClientRecoveryHost(host: DraftHost, path: Path, report: Reporter): Diagnostic {
   return report('INV031', path, {
-    what: `recovery host ${hostLabel(host)} is a client host`,
+    what: `recovery host ${formatHostName(host)} is a client host`,
     why: 'Only a server host runs etcd and has its certificates.',
     remedy: 'Name a server host, or leave "host" out: plan then chooses one.',
   });
@@ -58,10 +58,10 @@ function checkRecoveryHostState(
   const instead =
     alive.length === 0
       ? 'No server host is alive: replace one with a new machine and declare it "replaced".'
-      : `Name a host that is alive, such as ${alive[0]?.id}. If ${hostLabel(host)} is back, declare it "alive".`;
+      : `Name a host that is alive, such as ${alive[0]?.id}. If ${formatHostName(host)} is back, declare it "alive".`;
   return [
     report('INV032', path, {
-      what: `recovery host ${hostLabel(host)} is declared ${formatHostState(state)}`,
+      what: `recovery host ${formatHostName(host)} is declared ${formatHostState(state)}`,
       why:
         state === 'replaced'
           ? 'A new machine has no data, but a server host that is alive still has its data.'
@@ -124,7 +124,7 @@ function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] 
   const voters = listVoters(draft);
   if (voters === null) return [];
   // If --lost has a misspelled name, we cannot tell whether quorum is lost. Another rule reports the misspelling.
-  if (listUnknownLost(draft).length > 0) return [];
+  if (listUnknownLostNames(draft).length > 0) return [];
   const quorum = assessQuorum({ hosts: voters });
   if (quorum.servers.length === 0) return [];
   if (quorum.verdict === 'kept') {

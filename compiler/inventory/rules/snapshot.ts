@@ -1,13 +1,13 @@
 // Rules for the snapshot to restore and for scheduled backups.
 
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
-import { getRemote } from '../off-host.ts';
+import { getBackupTargetHost } from '../off-host.ts';
 import { isInside, tidyDirectory } from '../path.ts';
 import { exampleRecipient } from '../schema.ts';
 import {
   type Draft,
   findRecoveryHost,
-  hostLabel,
+  formatHostName,
   listPossibleRecoveryHosts,
   type Reporter,
   type Rule,
@@ -101,7 +101,7 @@ function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnos
   if (host === undefined) return [];
   return [
     report('INV040', ['recovery', 'snapshot', 'path'], {
-      what: `the snapshot is in ${host.dataDirectory}/etcd of ${hostLabel(host)}`,
+      what: `the snapshot is in ${host.dataDirectory}/etcd of ${formatHostName(host)}`,
       why: 'The restore renames this directory first.',
       remedy:
         'For the data of the host itself, use source "salvage". Otherwise copy the file to another directory.',
@@ -124,7 +124,7 @@ function isLocalTarget({ hosts }: Draft, target: string): boolean {
   if (target.startsWith('/')) {
     return localDirectories.some((directory) => isInside(tidyDirectory(target), directory));
   }
-  return getRemote(target) === null;
+  return getBackupTargetHost(target) === null;
 }
 
 function checkBackupTargets(draft: Draft, report: Reporter): readonly Diagnostic[] {

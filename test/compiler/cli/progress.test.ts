@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { canRewrite, colourOn } from '../../../compiler/cli/terminal.ts';
+import { canRedrawLine, shouldUseColour } from '../../../compiler/cli/terminal.ts';
 import { type Built, built } from '../built.ts';
 import { inventoryText } from '../inventories.ts';
 
@@ -19,19 +19,19 @@ afterAll(() => rmSync(place, { recursive: true }));
 
 test('a pipe and a dumb terminal get no progress line', () => {
   vi.stubEnv('TERM', 'xterm');
-  expect([canRewrite({ isTTY: true }), canRewrite({ isTTY: false })]).toEqual([true, false]);
+  expect([canRedrawLine({ isTTY: true }), canRedrawLine({ isTTY: false })]).toEqual([true, false]);
   vi.stubEnv('TERM', 'dumb');
-  expect(canRewrite({ isTTY: true })).toBe(false);
+  expect(canRedrawLine({ isTTY: true })).toBe(false);
 });
 
 test('NO_COLOR and FORCE_COLOR override terminal detection', () => {
   const terminal = { isTTY: true };
-  expect(colourOn(terminal, { TERM: 'xterm' })).toBe(true);
-  expect(colourOn(terminal, { TERM: 'xterm', NO_COLOR: '1' })).toBe(false);
-  expect(colourOn(terminal, { TERM: 'xterm', NO_COLOR: '' })).toBe(true);
-  expect(colourOn(terminal, { TERM: 'dumb' })).toBe(false);
-  expect(colourOn(terminal, { TERM: 'dumb', FORCE_COLOR: '1' })).toBe(true);
-  expect(colourOn(terminal, { FORCE_COLOR: '0' })).toBe(false);
+  expect(shouldUseColour(terminal, { TERM: 'xterm' })).toBe(true);
+  expect(shouldUseColour(terminal, { TERM: 'xterm', NO_COLOR: '1' })).toBe(false);
+  expect(shouldUseColour(terminal, { TERM: 'xterm', NO_COLOR: '' })).toBe(true);
+  expect(shouldUseColour(terminal, { TERM: 'dumb' })).toBe(false);
+  expect(shouldUseColour(terminal, { TERM: 'dumb', FORCE_COLOR: '1' })).toBe(true);
+  expect(shouldUseColour(terminal, { FORCE_COLOR: '0' })).toBe(false);
 });
 
 test('a compile on a real terminal, and in a pipe', () => {

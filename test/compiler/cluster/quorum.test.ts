@@ -3,8 +3,8 @@ import type { HostState } from '../../../compiler/cluster/hosts.ts';
 import {
   assessQuorum,
   chooseRecoveryHost,
+  chooseRecoveryHostForPlan,
   hasHostStates,
-  planRecoveryHost,
   quorumSize,
   type Voter,
 } from '../../../compiler/cluster/quorum.ts';
@@ -152,9 +152,9 @@ test('a state on any host declares an incident', () => {
   expect(hasHostStates({ hosts: servers(null, 'alive') })).toBe(true);
 });
 
-describe('planRecoveryHost', () => {
+describe('chooseRecoveryHostForPlan', () => {
   const choose = (hosts: readonly Voter[], host: string | null) =>
-    planRecoveryHost({ hosts, recovery: { host } });
+    chooseRecoveryHostForPlan({ hosts, recovery: { host } });
 
   test('before an incident: any server, or the one named', () => {
     const hosts = [client('host-0', null), ...servers(null, null, null)];

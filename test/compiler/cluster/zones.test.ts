@@ -11,7 +11,7 @@ import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
 import { reportQuorum } from '../../../compiler/pipeline/validate.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
-import { digestFamily } from '../../../compiler/plan/identity.ts';
+import { digestWithoutDeadlines } from '../../../compiler/plan/identity.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { openDiffInput } from '../../../compiler/review/diff-input.ts';
@@ -169,7 +169,7 @@ describe('advice', () => {
     expect(find('INV069', accept('a'))?.what).toBe('losing zone b loses quorum');
     expect(find('INV069', accept('a', 'b'))).toBeUndefined();
     const [plain, accepted] = [planFor(write('aabb')), planFor(accept('a', 'b'))];
-    const identify = (plan: Plan) => [plan.inventory, plan.runDigest, digestFamily(plan)];
+    const identify = (plan: Plan) => [plan.inventory, plan.runDigest, digestWithoutDeadlines(plan)];
     expect(identify(accepted)).toEqual(identify(plain));
     expect(readPlan(JSON.stringify(accepted), 'plan.json')).toEqual({ ok: true, plan: accepted });
   });
@@ -198,7 +198,7 @@ test('--lost takes a zone for its servers and clients, and lists the zones after
 
 test('zones change no script and no identity, and survive in plan.json', () => {
   const [plain, zoned] = [planFor(write('---/-')), planFor(write('aab/a'))];
-  const identify = (plan: Plan) => [plan.inventory, plan.runDigest, digestFamily(plan)];
+  const identify = (plan: Plan) => [plan.inventory, plan.runDigest, digestWithoutDeadlines(plan)];
   const emit = (plan: Plan) => [...emitBundle(plan, null, loadTemplates())];
   const [before, after] = [emit(plain), emit(zoned)];
   expect(JSON.stringify(plain)).not.toContain('zone');

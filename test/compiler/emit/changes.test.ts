@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest';
 import { parseFunctions } from '../../../compiler/bash/functions.ts';
-import { collectChanges, findChangingFunctions } from '../../../compiler/emit/changes/collect.ts';
+import {
+  collectChanges,
+  findFunctionsWithChanges,
+} from '../../../compiler/emit/changes/collect.ts';
 import { formatChangeList, readChangeList } from '../../../compiler/emit/changes/list.ts';
 
 /** Bash, with @{ for the start of an expansion. */
@@ -25,7 +28,7 @@ copy() {
 function list(steps: string) {
   return collectChanges({
     main: bash(`apply() {\n${steps}\n}`),
-    library: findChangingFunctions(parseFunctions(library)),
+    library: findFunctionsWithChanges(parseFunctions(library)),
     constants: {
       HOST: 'a',
       TARGET: '',

@@ -10,7 +10,7 @@ import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
 import { listChecks } from '../../../compiler/review/checks.ts';
 import { indexFunctions } from '../../../compiler/review/paths.ts';
-import { describeParts, getPartOf } from '../../../compiler/review/review-parts.ts';
+import { describeAuditParts, getAuditPartOf } from '../../../compiler/review/review-parts.ts';
 import { locateSections } from '../../../compiler/review/sections.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 
@@ -104,9 +104,9 @@ describe.each([
   const plan = buildPlan(unwrap(parseInventory(text, example)).inventory);
   const scripts = plan.scripts.map(createScriptEmitter(plan, templates).emit);
 
-  test.each(describeParts(plan))('the words for $title cover its changes', (part) => {
+  test.each(describeAuditParts(plan))('the words for $title cover its changes', (part) => {
     const changes = scripts
-      .filter(({ path }) => getPartOf(path) === part.name)
+      .filter(({ path }) => getAuditPartOf(path) === part.name)
       .flatMap(({ text }) => readChangeList(text) ?? []);
     const uncovered = changes.map(spell).filter((change) => {
       const rule = rules.find(([pattern]) => pattern.test(change));

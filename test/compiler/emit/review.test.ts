@@ -12,7 +12,7 @@ import { emitBundle } from '../../../compiler/pipeline/assemble.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
 import { mergeChanges } from '../../../compiler/review/part-changes.ts';
 import { findUsualFunctions } from '../../../compiler/review/paths.ts';
-import { describeParts, getPartOf } from '../../../compiler/review/review-parts.ts';
+import { describeAuditParts, getAuditPartOf } from '../../../compiler/review/review-parts.ts';
 import { locateSections } from '../../../compiler/review/sections.ts';
 import { memoize } from '../../../compiler/text/memoize.ts';
 import { unwrap } from '../../tools/unwrap.ts';
@@ -145,9 +145,9 @@ test('quorum is signed without reading SQL, and no step has a placeholder', () =
 });
 
 test('a part lists every change of its scripts', () => {
-  const parts = describeParts(buildPlan(inventoryOf(lost)));
+  const parts = describeAuditParts(buildPlan(inventoryOf(lost)));
   const missing = files.flatMap(({ path, text }) => {
-    const part = parts.find(({ name }) => name === getPartOf(path));
+    const part = parts.find(({ name }) => name === getAuditPartOf(path));
     const listed = getPart(part?.title ?? '');
     return (path.endsWith('.sh') ? (readChangeList(text) ?? []) : []).filter(
       ({ place }) => !listed.includes(`#${place.replace(':', '-')})`),

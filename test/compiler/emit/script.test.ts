@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
 import { readChangeList } from '../../../compiler/emit/changes/list.ts';
 import { removeValues, splitScript } from '../../../compiler/emit/parts.ts';
-import { describeOwnership } from '../../../compiler/emit/scripts/ownership.ts';
+import { describeGlobalsAndState } from '../../../compiler/emit/scripts/ownership.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
 import type { Plan } from '../../../compiler/plan/ir.ts';
 import { planOf, scriptTexts, type World } from '../inventories.ts';
@@ -193,7 +193,7 @@ test('a subject sets the variables that outlive its functions', () => {
   TZ=UTC date
   mapfile -t LINES <plan-recovery/log
 }`);
-  expect(describeOwnership(functions)).toEqual([
+  expect(describeGlobalsAndState(functions)).toEqual([
     '#',
     '# Sets: FIRST, FOUND, LINES',
     '# State in plan-recovery/, on disk or in etcd: log',

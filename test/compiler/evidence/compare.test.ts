@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
-import { type Comparison, compareEvidence } from '../../../compiler/evidence/compare.ts';
+import { type Comparison, compareTriageReports } from '../../../compiler/evidence/compare.ts';
 import {
   type Evidence,
   evidenceObject,
@@ -23,7 +23,7 @@ async function compare(
     file: `${index + 1}.json`,
     text: typeof each === 'string' ? each : JSON.stringify(each),
   }));
-  const found = await compareEvidence({ files, without, now, program });
+  const found = await compareTriageReports({ files, without, now, program });
   if (all.every((each) => typeof each !== 'string')) {
     const input = files.map(({ file, text }) => ({ file, evidence: JSON.parse(text) }));
     const options = [

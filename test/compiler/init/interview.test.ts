@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { buildInventory } from '../../../compiler/init/merge.ts';
-import { answerQuestions } from '../../../compiler/init/prompts.ts';
+import { promptForMissingValues } from '../../../compiler/init/prompts.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 
@@ -17,7 +17,7 @@ async function interview(...answers: string[]) {
     writtenBy: 'plan init 0',
   });
   let screen = '';
-  const text = await answerQuestions(JSON.stringify(draft, null, 2), {
+  const text = await promptForMissingValues(JSON.stringify(draft, null, 2), {
     ask: async (prompt) => {
       screen += prompt;
       return answers.shift() ?? null;

@@ -8,7 +8,7 @@ import { buildInventory } from '../../../compiler/init/merge.ts';
 import { checkSameCluster } from '../../../compiler/init/same-cluster.ts';
 import { readStackFacts } from '../../../compiler/init/stack.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
-import { isOpenQuestion } from '../../../compiler/inventory/unanswered.ts';
+import { isAboutPlaceholder } from '../../../compiler/inventory/unanswered.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 
 interface Exchange {
@@ -42,7 +42,7 @@ function merged(...sources: readonly Facts[]) {
   const value = buildInventory(sources, given);
   const { diagnostics } = parseInventory(JSON.stringify(value), 'i.json');
   const questions = diagnostics
-    .filter(isOpenQuestion)
+    .filter(isAboutPlaceholder)
     .map(({ what, remedy }) => `${what.replace(/ is not .*/u, '')}: ${remedy}`);
   return { value: JSON.parse(JSON.stringify(value)), questions, diagnostics };
 }
@@ -111,7 +111,7 @@ describe('GET /v1/hosts', () => {
     expect(value.orchestrator).toBe('systemd');
     expect(JSON.stringify(value)).not.toMatch(/docker|swarm|container/iu);
     expect(questions.join('\n')).toContain('config.json (etcd_server.peer_port, unless');
-    expect(diagnostics.filter((each) => !isOpenQuestion(each))).toEqual([]);
+    expect(diagnostics.filter((each) => !isAboutPlaceholder(each))).toEqual([]);
     expect(merged(hosts([host]), stack(stackText())).questions[0]).toMatch(/^orchestrator: /u);
   });
 

@@ -28,19 +28,19 @@ import { packBundle } from '../../../compiler/pack/pack.ts';
 import { checkSignature } from '../../../compiler/pack/sign.ts';
 import {
   type Entry,
+  encodeTarEntry,
   endOfArchive,
-  entryBlocks,
   isSafePath,
   readArchive,
 } from '../../../compiler/pack/tar.ts';
 import { verifyBundle } from '../../../compiler/pack/verify.ts';
-import { emitBundle, withTools } from '../../../compiler/pipeline/assemble.ts';
+import { addToolFiles, emitBundle } from '../../../compiler/pipeline/assemble.ts';
 import { buildPlan } from '../../../compiler/plan/build.ts';
 import { diffBundles } from '../../../compiler/review/diff.ts';
 import { openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { reviewBundle } from '../../../compiler/review/review.ts';
-import { asPlanned, inspectTools, toolFiles } from '../../../compiler/tools/inspect.ts';
+import { inspectTools, readToolFiles, toPlanToolEntries } from '../../../compiler/tools/inspect.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 import { writeBundle } from '../../tools/write-bundle.ts';
 import { inventoryOf, inventoryText, type World } from '../inventories.ts';
@@ -57,8 +57,8 @@ const { tools } = unwrap(await inspectTools(directoryOf(release)));
 
 /** The files of a bundle with tools, as `plan compile --tools` makes them. */
 function contents(world: World): Contents {
-  const plan = buildPlan(inventoryOf(world), asPlanned(tools));
-  return withTools(emitBundle(plan, inventoryText(world), templates), toolFiles(tools));
+  const plan = buildPlan(inventoryOf(world), toPlanToolEntries(tools));
+  return addToolFiles(emitBundle(plan, inventoryText(world), templates), readToolFiles(tools));
 }
 
 async function made(name: string, world: World): Promise<string> {
@@ -396,10 +396,13 @@ describe('plan verify', () => {
     ['a directory', () => gzipSync(Buffer.concat([retyped('5'), endOfArchive]))],
     [
       'a wrong sum',
-      () => gzipSync(Buffer.concat([entryBlocks(good).fill('x', 0, 1), endOfArchive])),
+      () => gzipSync(Buffer.concat([encodeTarEntry(good).fill('x', 0, 1), endOfArchive])),
     ],
-    ['no end', () => gzipSync(entryBlocks(good))],
-    ['something after the end', () => gzipSync(Buffer.concat([endOfArchive, entryBlocks(good)]))],
+    ['no end', () => gzipSync(encodeTarEntry(good))],
+    [
+      'something after the end',
+      () => gzipSync(Buffer.concat([endOfArchive, encodeTarEntry(good)])),
+    ],
     ['a gap at which tar stops', () => precededBy(Buffer.alloc(512))],
     ['an extended attribute', () => precededBy(extension('x', '23 SCHILY.xattr.user=x\n'))],
     [
@@ -423,19 +426,19 @@ describe('plan verify', () => {
   });
 
   function archive(...entries: readonly Entry[]): Buffer {
-    return gzipSync(Buffer.concat([...entries.map(entryBlocks), endOfArchive]));
+    return gzipSync(Buffer.concat([...entries.map(encodeTarEntry), endOfArchive]));
   }
 
   function retyped(type: string): Buffer {
-    return summed(entryBlocks(named('acme/a')).fill(type, 156, 157));
+    return summed(encodeTarEntry(named('acme/a')).fill(type, 156, 157));
   }
 
   function extension(type: string, text: string): Buffer {
-    return summed(entryBlocks({ ...good, bytes: Buffer.from(text) }).fill(type, 156, 157));
+    return summed(encodeTarEntry({ ...good, bytes: Buffer.from(text) }).fill(type, 156, 157));
   }
 
   function precededBy(blocks: Buffer): Buffer {
-    return gzipSync(Buffer.concat([blocks, entryBlocks(good), endOfArchive]));
+    return gzipSync(Buffer.concat([blocks, encodeTarEntry(good), endOfArchive]));
   }
 
   test.each([1, 511, 5000])('long paths are read from chunks of %d bytes', async (size) => {
@@ -444,7 +447,7 @@ describe('plan verify', () => {
       { ...named(`acme/${'é/'.repeat(600)}b`), bytes: Buffer.alloc(9000, 1) },
       named('acme/c'),
     ];
-    const tar = Buffer.concat([...entries.map(entryBlocks), endOfArchive]);
+    const tar = Buffer.concat([...entries.map(encodeTarEntry), endOfArchive]);
     async function* chunks() {
       for (let at = 0; at < tar.length; at += size) yield tar.subarray(at, at + size);
     }
@@ -454,13 +457,13 @@ describe('plan verify', () => {
   });
 
   function owned(at: number, owner: string): Buffer {
-    const blocks = entryBlocks(good);
+    const blocks = encodeTarEntry(good);
     blocks.write(owner, at, 'latin1');
     return gzipSync(Buffer.concat([summed(blocks), endOfArchive]));
   }
 
   function huge(): Buffer {
-    return summed(entryBlocks(good).fill('77777777777', 124, 135));
+    return summed(encodeTarEntry(good).fill('77777777777', 124, 135));
   }
 
   function summed(blocks: Buffer): Buffer {

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { type ChooseRequest, chooseFromEvidence } from '../../../compiler/pipeline/choose.ts';
+import { type ChooseRequest, chooseHostFromReports } from '../../../compiler/pipeline/choose.ts';
 import { compileFile } from '../../../compiler/pipeline/compile.ts';
 import { evidenceOf, type Special, snapshotOf } from '../evidence/evidence.ts';
 import { inventoryText, type World } from '../inventories.ts';
@@ -33,7 +33,7 @@ async function chosen(
   const out = join(folder, 'bundle');
   const destination = { directory: out, compareOnly: false };
   const request = { lost: [], without: [], strict: false, now, destination, ...changed };
-  const found = await chooseFromEvidence(files, inventory, request, checks);
+  const found = await chooseHostFromReports(files, inventory, request, checks);
   return { ...found, out, codes: found.diagnostics.map(({ code }) => code) };
 }
 
@@ -108,7 +108,7 @@ test.each([
 
 test('reports unreadable evidence and an invalid inventory', async () => {
   const request = { lost: [], without: [], strict: false, now, destination: null };
-  const none = await chooseFromEvidence(
+  const none = await chooseHostFromReports(
     ['/nonexistent/e.json'],
     '/nonexistent/i.json',
     request,

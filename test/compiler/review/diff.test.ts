@@ -11,7 +11,7 @@ import { type Difference, diffBundles } from '../../../compiler/review/diff.ts';
 import { type DiffInput, openDiffInput } from '../../../compiler/review/diff-input.ts';
 import { formatSummary, summarizeDiff } from '../../../compiler/review/diff-summary.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
-import { changedValues } from '../../../compiler/review/values.ts';
+import { listChangedValues } from '../../../compiler/review/values.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 import { inventoryText } from '../inventories.ts';
 import { edit, filesOf, lost, scriptsOf, sharedFunction, written } from './delivered.ts';
@@ -259,7 +259,7 @@ test.each<readonly [string, unknown, unknown, readonly string[]]>([
   ],
   ['not a plan', null, 7, []],
 ])('values: %s', (_, before, after, want) => {
-  const found = changedValues(before, after);
+  const found = listChangedValues(before, after);
   expect(found.map((each) => `${each.name} ${each.before} > ${each.after}`)).toEqual(want);
 });
 

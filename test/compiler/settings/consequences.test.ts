@@ -4,7 +4,7 @@ import { buildPlan } from '../../../compiler/plan/build.ts';
 import {
   consequences,
   describeSetting,
-  listShortcomings,
+  listUncoveredRisks,
 } from '../../../compiler/settings/consequences.ts';
 import { listSettings, readInventory } from '../../../compiler/settings/list.ts';
 import { renderInventoryReference } from '../../tools/inventory-reference.ts';
@@ -22,7 +22,7 @@ function describeInventory(settings: object) {
     warned: particular
       .filter((each) => describeSetting(inventory, each).isWarning)
       .map(({ key }) => key),
-    gaps: listShortcomings(inventory)
+    gaps: listUncoveredRisks(inventory)
       .flatMap(({ text, isWarning }) => (isWarning ? text : []))
       .join('\n'),
   };

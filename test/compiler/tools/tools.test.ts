@@ -8,10 +8,10 @@ import { withDigest } from '../../../compiler/plan/digest.ts';
 import { readPlan } from '../../../compiler/plan/read.ts';
 import { readElf } from '../../../compiler/tools/elf.ts';
 import {
-  asPlanned,
   findPlannedTools,
   inspectTools,
-  toolFiles,
+  readToolFiles,
+  toPlanToolEntries,
 } from '../../../compiler/tools/inspect.ts';
 import {
   detectVersion,
@@ -170,7 +170,7 @@ describe('the plan and its tools', () => {
 
   test('the tools of a plan must be next to it or one level up, and unchanged', async () => {
     const { tools } = unwrap(await inspectTools(directoryOf({ ...release })));
-    const planned = asPlanned(tools);
+    const planned = toPlanToolEntries(tools);
     const root = directoryOf(prefixed(`tools/${elsewhere}/`));
     expect(findPlannedTools(root, planned).diagnostics).toEqual([]);
     expect(findPlannedTools(join(root, 'tools'), planned).diagnostics).toEqual([]);
@@ -187,14 +187,14 @@ describe('the plan and its tools', () => {
   test('a file that changes after it was checked is not bundled', async () => {
     const root = directoryOf({ ...release });
     const { tools } = unwrap(await inspectTools(root));
-    expect([...toolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
+    expect([...readToolFiles(tools)].map(({ path }) => path)).toContain(`tools/${elsewhere}/etcd`);
     writeFileSync(join(root, 'etcd'), program('other'));
-    expect(() => [...toolFiles(tools)]).toThrow('changed after it was inspected');
+    expect(() => [...readToolFiles(tools)]).toThrow('changed after it was inspected');
   });
 
   test('plan.json without tools does not mention them; tools out of order are refused', async () => {
     expect(serializePlan(plan)).not.toContain('"tools"');
-    const tools = asPlanned(unwrap(await inspectTools(directoryOf({ ...release }))).tools);
+    const tools = toPlanToolEntries(unwrap(await inspectTools(directoryOf({ ...release }))).tools);
     expect(readPlan(serializePlan(withDigest({ ...plan, tools })), 'plan.json').ok).toBe(true);
     const wrong = readPlan(
       serializePlan(withDigest({ ...plan, tools: [...tools].reverse() })),
@@ -209,7 +209,7 @@ describe('the plan and its tools', () => {
 
 test('a tool is bundled byte for byte', async () => {
   const root = directoryOf({ ...release });
-  for (const { path, bytes, mode } of toolFiles(unwrap(await inspectTools(root)).tools)) {
+  for (const { path, bytes, mode } of readToolFiles(unwrap(await inspectTools(root)).tools)) {
     expect(mode).toBe(0o755);
     expect(Buffer.from(bytes)).toEqual(readFileSync(join(root, path.split('/')[2] ?? '')));
   }

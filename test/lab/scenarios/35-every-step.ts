@@ -1,7 +1,7 @@
 // Scenario 35: each host loses power at every step of a recovery, with returning hosts or with replaced ones.
 
 import type { Rule } from '../../../compiler/drill/operator/operator.ts';
-import { fetchToken } from '../../../compiler/drill/operator/rules.ts';
+import { createJoinTokenRule } from '../../../compiler/drill/operator/rules.ts';
 import { bootHost, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { recoverThroughCuts } from '../every-step.ts';
 import {
@@ -82,7 +82,7 @@ function followThroughCuts(
     replaced,
     boot: (host) => bootHost(cluster, host),
     replace: ({ id }) => replaceHost(stage, cluster, id, bundle),
-    rules: [fetchToken(copyToken), restartDocker],
+    rules: [createJoinTokenRule(copyToken), restartDocker],
     note: stage.note,
     record: async ({ host, script, options }, typed, log) => {
       const ran = { ...typed, host, path: script, options };

@@ -2,19 +2,19 @@
 
 import {
   addOptions,
+  createRecoverStep,
   formatStep,
   operate,
   type Rule,
-  recoverOn,
   type Step,
   setOption,
 } from '../../../compiler/drill/operator/operator.ts';
 import {
-  fetchToken,
+  createJoinTokenRule,
+  createMissingHostRule,
+  createNextHostRule,
   isFinished,
-  logIn,
   type Travel,
-  visitMissingHost,
 } from '../../../compiler/drill/operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
@@ -54,7 +54,7 @@ export async function followAdvice(
   };
   const rules = listRules(incident, habits);
   const { stopsBefore } = habits;
-  await operate({ run, rules, maxCommands: 30, stopsBefore }, recoverOn(host, options));
+  await operate({ run, rules, maxCommands: 30, stopsBefore }, createRecoverStep(host, options));
   return transcript;
 }
 
@@ -74,12 +74,12 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     choosePrimary(incident),
     ...(habits.isImpatient === true ? [promoteEarly(incident)] : []),
     powerClientsOn(incident),
-    logIn(travel),
+    createNextHostRule(travel),
     finishInterruptedJoin,
     typeRemedies(incident),
     serveImages(incident),
-    visitMissingHost(({ step }) => [step]),
-    fetchToken(copyToken),
+    createMissingHostRule(({ step }) => [step]),
+    createJoinTokenRule(copyToken),
     decideOnBalances,
     approveFirstChoice,
     acceptOption,
@@ -130,7 +130,7 @@ function promoteEarly({ commands }: Incident): Rule {
     const promotion = /--promote [a-z][\w-]*/u.exec(output)?.[0];
     const isAlone = commands.every(({ host }) => host === step.host);
     if (!isAlone || promotion === undefined || formatStep(step).includes(promotion)) return;
-    return [recoverOn(step.host, promotion)];
+    return [createRecoverStep(step.host, promotion)];
   };
 }
 
@@ -151,7 +151,7 @@ function powerClientsOn({ stage, cluster }: Incident): Rule {
 /** A host whose join was interrupted has not yet recorded that it has no old instance. */
 const finishInterruptedJoin: Rule = ({ output }) => {
   const host = /Fix: on (\S+), run bash recover\.sh, which sets that data aside/u.exec(output)?.[1];
-  return host === undefined ? undefined : [recoverOn(host)];
+  return host === undefined ? undefined : [createRecoverStep(host)];
 };
 
 function typeRemedies({ type }: Incident): Rule {

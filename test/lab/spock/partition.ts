@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readChoices } from '../../../compiler/drill/operator/choices.ts';
-import { type Rule, recoverOn } from '../../../compiler/drill/operator/operator.ts';
+import { parsePrimaryCandidates } from '../../../compiler/drill/operator/choices.ts';
+import { createRecoverStep, type Rule } from '../../../compiler/drill/operator/operator.ts';
 import { hostOf } from '../cluster.ts';
 import { cutOff } from '../partition.ts';
 import { lose } from '../stage.ts';
@@ -33,7 +33,7 @@ export function choosePrimary(incident: Incident): Rule {
   return async ({ output }) => {
     const scope = /Next: choose the primary of (\S+),/u.exec(output)?.[1];
     if (scope === undefined) return undefined;
-    const choices = readChoices(output, scope);
+    const choices = parsePrimaryCandidates(output, scope);
     const { node, commits } =
       incident.nodes.find(({ id, node }) => `${id}:${node.name}` === scope) ?? assert.fail(output);
     const rowsOn = new Map<string, ReadonlySet<string>>();
@@ -52,6 +52,6 @@ export function choosePrimary(incident: Incident): Rule {
       assert(unique <= shown, output);
     }
     const { host, options } = choices[0] ?? assert.fail(output);
-    return [recoverOn(host, options)];
+    return [createRecoverStep(host, options)];
   };
 }

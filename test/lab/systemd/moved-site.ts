@@ -1,7 +1,7 @@
 // Scenarios in which disks survive, but no address does.
 
 import assert from 'node:assert/strict';
-import { recoverOn } from '../../../compiler/drill/operator/operator.ts';
+import { createRecoverStep } from '../../../compiler/drill/operator/operator.ts';
 import { type Host, moveHost } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { powerCut, until } from '../machines.ts';
@@ -83,7 +83,7 @@ async function bootAtNewAddresses(hosts: readonly Host[]): Promise<void> {
 async function recoverSite(incident: Incident, options: string): Promise<void> {
   const start = Date.now();
   // No machine replaces a host here.
-  const runs = await followRecover(incident, recoverOn('host-1', options), ({ step }) => [
+  const runs = await followRecover(incident, createRecoverStep('host-1', options), ({ step }) => [
     { ...step, options: step.options.map((word) => (word === '--replace' ? '--retire' : word)) },
   ]);
   for (const { output } of runs) {

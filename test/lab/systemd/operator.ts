@@ -11,7 +11,7 @@ import {
   operate,
   type Step,
 } from '../../../compiler/drill/operator/operator.ts';
-import { finish, logIn, type Travel } from '../../../compiler/drill/operator/rules.ts';
+import { createNextHostRule, finish, type Travel } from '../../../compiler/drill/operator/rules.ts';
 import {
   getAddressOptions,
   type Host,
@@ -113,7 +113,10 @@ export async function followRecover(
     runs.push(ran);
     return ran;
   };
-  await operate({ run: runStep, rules: [finish, logIn(travel)], maxCommands: 6 }, first);
+  await operate(
+    { run: runStep, rules: [finish, createNextHostRule(travel)], maxCommands: 6 },
+    first,
+  );
   return runs;
 }
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readChoices } from '../../../compiler/drill/operator/choices.ts';
+import { parsePrimaryCandidates } from '../../../compiler/drill/operator/choices.ts';
 import { type Host, hostOf } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { until } from '../machines.ts';
@@ -74,7 +74,7 @@ export async function recoverAfterPartition(incident: Incident): Promise<void> {
     [0, 0],
   );
 
-  const [kept, givenUp] = readChoices(screen, 'shop:n1');
+  const [kept, givenUp] = parsePrimaryCandidates(screen, 'shop:n1');
   const onlyOnStale = await countMissing(newest, ofStale);
   assert(kept?.instanceHost === newest.id && kept.commits >= ofNewest.length, screen);
   assert(givenUp !== undefined && givenUp.commits >= onlyOnStale, screen);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { confirmFinished, recoverOn } from '../../../compiler/drill/operator/operator.ts';
+import { confirmFinished, createRecoverStep } from '../../../compiler/drill/operator/operator.ts';
 import { ask, etcdctl, type Host, hostOf, membersOf, waitHealthy } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
@@ -126,13 +126,13 @@ async function returnTogetherWithGuard(incident: Incident): Promise<void> {
     assert.match(stdout, /^ExecMainStartTimestampMonotonic=0$/mu);
   }
   note('both lost hosts were powered on at once; neither started, and neither accepted a write');
-  const runs = await followRecover(incident, recoverOn(lost[0].id));
+  const runs = await followRecover(incident, createRecoverStep(lost[0].id));
   assert.deepEqual(
     runs.map(({ host }) => host),
     ['host-2', 'host-3', 'host-1'],
   );
   await assertRecovered(incident);
-  await confirmFinished((step) => takeStep(incident, step), recoverOn(survivor.id));
+  await confirmFinished((step) => takeStep(incident, step), createRecoverStep(survivor.id));
 
   await Promise.all(servers.map((host) => powerCut(host.machine)));
   await bootAll(lost);

@@ -11,17 +11,17 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import {
+  checkNoSafetyViolation,
   checkSecrets,
   checkShellErrors,
-  checkViolations,
 } from '../../../compiler/drill/invariants.ts';
 import { createAnswers, findAnswer } from '../../../compiler/drill/operator/answers.ts';
 import {
   changeWorld,
   type Result,
-  runBesideWorld,
   runOnHost,
   runOnTerminal,
+  runOutsideSimulatedHosts,
 } from '../../../compiler/drill/world.ts';
 import { bundlesDirectory, editScripts, offsiteBackup, sharedDirectory } from '../incident.ts';
 import { simulate } from '../simulate.ts';
@@ -68,7 +68,9 @@ export async function playRecovery({
   scenario,
   variations,
 }: World): Promise<readonly Start[]> {
-  runBesideWorld('rm -rf -- "$1"; mkdir -p "$1/starts"; echo 100 >"$1/playing"', [directory]);
+  runOutsideSimulatedHosts('rm -rf -- "$1"; mkdir -p "$1/starts"; echo 100 >"$1/playing"', [
+    directory,
+  ]);
   cpSync(new URL('strike.bash', import.meta.url), join(directory, 'strike.bash'));
   const isUsed = (path: string) =>
     /^(host-\d+\/|databases\/|rare\/|before\/(?!watch)|rollback|recover|check)/u.test(path);
@@ -147,7 +149,7 @@ function listLooks(start: Start): readonly Start[] {
 export function restoreWorld({ copy, change }: Start, fault?: Fault): void {
   const code = 'source "$WORLD_HOME/copy.bash"; rm -rf -- "$WORLD"; copy_world "$1" "$WORLD"';
   // The scenario's own kill is removed: it counts changes, so it would hit a rerun that makes more of them.
-  runBesideWorld(`${code}; rm -f -- "$WORLD"/before-change-*`, [copy]);
+  runOutsideSimulatedHosts(`${code}; rm -f -- "$WORLD"/before-change-*`, [copy]);
   if (change !== undefined) changeWorld(change);
   for (const name of ['armed', 'struck', 'sites']) rmSync(join(directory, name), { force: true });
   if (fault !== undefined)
@@ -177,7 +179,7 @@ function withoutFault(run: () => void): void {
 }
 
 export function checkInvariants(result: Result): void {
-  checkViolations(false);
+  checkNoSafetyViolation(false);
   checkSecrets(result);
   // jq may complain about half of an answer, and bash lists every stage of a pipeline that was killed.
   checkShellErrors(result.output.replace(/^jq: error.*|line \d+: +\d+ (Done|Exit \d+) .*/gmu, ''));
