@@ -266,7 +266,7 @@ export const hostObject = defineStrictObject({
     .default(null)
     .meta({
       description:
-        'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); retired (never comes back; formerly gone); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
+        'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); retired (never comes back); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
       examples: ['returning'],
     }),
   zone: makeOptional(
@@ -578,7 +578,7 @@ export const beforeObject = defineStrictObject({
     unit: 'hours',
   }),
   keep: defineIntegerField(
-    'Days of backups to keep on each host, or hours if they are hourly. At least this number of backups stays, however old.',
+    'Days of backups to keep on each host, or hours if they are hourly. At least this number of backups stays, however old, unless they exceed before.share.',
     {
       min: 1,
       max: 1000,

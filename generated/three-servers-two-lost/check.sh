@@ -4,8 +4,8 @@
 # Cluster acme. Run as root on the recovery host.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
-# Observes this host and the others once, and shows the restore plan: what is restored, and what happens to each host and
-# database node. It changes nothing. Phase 1 runs it.
+# Observes this host and the others once, and shows the restore plan: what is restored, and what happens to each host
+# and database node. This script changes nothing. Phase 1 runs it first.
 #
 # Options:
 #   --fenced HOST,HOST   confirm that these servers are off, and will stay off until phase 4 has finished
@@ -18,9 +18,9 @@
 #   --retire HOST,HOST   no machine will replace these hosts
 #   --json   print the restore plan as JSON, and all other output on standard error
 #   --skip-forecast   do not predict what happens to each database node
-#   --skip-snapshot   do not verify the snapshot in a large backup, which phase 1 then does as it extracts it
+#   --skip-snapshot   do not verify the snapshot in a large backup now; phase 1 verifies it during extraction
 #   --host HOST   which host this is, if it has moved or several run on this machine
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
@@ -30,9 +30,9 @@
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
 # Contents. Search for a heading to go there.
-#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
@@ -137,7 +137,7 @@ select_hosts() {
 
 preflight() {
   require_expected_host_and_tools
-  require_working_disk_and_clock force-new-cluster
+  require_usable_machine force-new-cluster
   require_quick_name_lookup "${ADDRESS}"
   select_recovery_dir_for_phase_1
   require_no_unfinished_recovery
@@ -153,12 +153,13 @@ preflight() {
   require_unchanged_host_name
 }
 
+# Makes the restore plan from what the preflight checks have found, writes it to checked.json, and shows it.
 present_plan() {
   local plan="${SCRATCH}/checked.json" orchestrator facts
   orchestrator=$(describe_swarm)
   facts=$(describe_facts if-needed "${orchestrator}")
   derive_restore_plan <<<"${facts}" >"${plan}"
-  report_reason_to_hold "${plan}"
+  explain_why_nodes_are_held "${plan}"
   if ! is_run_by_recover_sh && [[ -z "${OPTIONS['--skip-forecast']:-}" ]]; then show_restore_plan "${plan}"; fi
   if [[ -n "${OPTIONS[--json]:-}" ]]; then cat -- "${plan}"; fi
   if ! is_step_of_another_script; then info "Nothing has been changed. Next: ${NEXT}"; fi
@@ -197,19 +198,20 @@ require_expected_host_and_tools() {
   require_machine_id
 }
 
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
 require_host_address() {
   local translation
   if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
     translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
   fi
   require_hairpin_nat
 }
 
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
+# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -217,16 +219,17 @@ require_machine_id() {
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
-require_own_address() {
+# Exits unless --address names an address of this machine, and comes with --host.
+require_valid_address_option() {
   local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
   if ! is_own_address "${address}"; then
     translation=$(print_nat_advice "${address}")
-    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
+    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
   fi
 }
 
@@ -260,10 +263,10 @@ get_hosts_by_machine_id() {
   echo "${found[*]}"
 }
 
-# Prints the hosts whose address belongs to this machine. Names are resolved in parallel, because DNS may be down too.
+# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
 get_hosts_by_address() {
   local own
-  # Debian resolves a machine's own name to 127.0.1.1.
+  # 127.0.1.1 counts as an own address, because Debian resolves a machine's own name to it.
   own=$(
     list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
@@ -271,6 +274,7 @@ get_hosts_by_address() {
   query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
 }
 
+# Prints a host's name if the host has one of the given IP addresses.
 print_host_if_at_addresses() {
   local addresses="$1" host="$2"
   local ip_addresses
@@ -280,6 +284,7 @@ print_host_if_at_addresses() {
 
 # == swarm/service.sh
 
+# Exits if Docker, which runs the Control Plane, is not installed.
 require_service_manager() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
@@ -311,14 +316,14 @@ require_service_matches_inventory() {
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
     # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
-    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
+    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
   require_container_matches_inventory "${container}"
 }
 
-# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
 require_container_matches_inventory() {
@@ -334,8 +339,8 @@ require_container_matches_inventory() {
   require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
-# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
-# that parent, the inventory's path is still mounted, but may contain an old copy.
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
 require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
@@ -351,7 +356,7 @@ require_data_dir_matches_inventory() {
   fi
 }
 
-# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
 require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -382,6 +387,7 @@ get_config_path() {
   map_container_paths "${mounts}" <<<"${path}"
 }
 
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
 has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
@@ -393,8 +399,8 @@ has_mount_covering_data_dir() {
   return 1
 }
 
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -417,9 +423,8 @@ probe_remote_service() {
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
 
 list_nat_addresses() {
   local address
@@ -443,14 +448,15 @@ is_own_address() {
   return 1
 }
 
+# Prints how to declare that an address reaches this machine through NAT.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
+# on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -464,11 +470,10 @@ require_hairpin_nat() {
 
 # == swarm/power-cut.sh
 
-# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate.
-# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
-# takes 20 s to answer without a Swarm leader. The argument is `force-new-cluster` if the calling script can run "docker
-# swarm init --force-new-cluster", which renews an expired certificate.
-require_working_disk_and_clock() {
+# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
+# the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
+# directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
@@ -481,12 +486,12 @@ require_working_disk_and_clock() {
     return
   fi
   require_clock_in_cert_validity "${certificate}" \
-    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
-# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
-# Docker cannot restart its manager with that certificate.
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. (A
+# Swarm without a leader renews no certificates itself.) That command needs this manager to be still running, because
+# Docker cannot restart a manager whose certificate has expired.
 can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
@@ -499,8 +504,8 @@ can_renew_expired_swarm_cert() {
   is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
 }
 
-# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
-# Swarm would not start the service here. Takes the output of "docker service inspect".
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
 require_placement_matches_host() {
   local service="$1"
   local constraints
@@ -563,14 +568,14 @@ require_enough_virtual_memory() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
-# exit status for them.
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
+# recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -601,11 +606,13 @@ docker_once() { with_timeout 30 'docker' "$@"; }
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
+# Prints the IDs of the running containers of this host's Control Plane.
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
@@ -653,13 +660,14 @@ probe_swarm_leader() {
 }
 
 # == swarm/repetition.sh
-# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
-# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
-# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
-# checked here fail when they are repeated.
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
+#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
 
-# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
-# timeout, comparing the spec shows whether the update has taken effect.
+# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
+# update has taken effect. For any other Docker command, prints nothing.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -667,8 +675,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
-# again.
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -691,7 +699,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -715,8 +723,8 @@ probe_service_existence() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -728,17 +736,17 @@ exit_already_done() {
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
-# named after the ID of the plan that began it, so this sets PLAN to that ID.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
+# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -748,7 +756,7 @@ use_plan_id_of_current_recovery() {
   fi
 }
 
-# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
   use_plan_id_of_current_recovery
@@ -762,8 +770,8 @@ select_latest_recovery_dir() {
 
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
-# Exits unless any rollback on this host has finished, and any cluster that an unfinished recovery started is down.
-# Sets RUN_DIR for phase 1: to the recovery in progress, or to a new one if the latest got as far as phase 4.
+# Exits unless any rollback on this host has finished, and no cluster from an unfinished recovery is running. Sets
+# RUN_DIR for phase 1. A recovery in progress is continued, but a new one begins if the latest has reached phase 4.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -779,8 +787,8 @@ select_recovery_dir_for_phase_1() {
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
-# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
-# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
+# Exits if another server is serving the cluster that this recovery has restored. That cluster then has quorum without
+# this host, so no new recovery is needed. The operator only has to wait for this host to start.
 require_restored_cluster_down() {
   local host
   host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
@@ -790,8 +798,7 @@ require_restored_cluster_down() {
   fi
 }
 
-# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
-# nothing.
+# Prints another server that is serving the restored cluster, or nothing. The argument names the recovery, as PLAN-N.
 find_server_in_restored_cluster() {
   local name="$1"
   local serving host published
@@ -801,10 +808,10 @@ find_server_in_restored_cluster() {
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
       retry_once get_recovery_id_from_etcd 2>"${SCRATCH}/error"); then
-      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
-      # A host that has no credentials cannot ask at all.
+      # Skip a server that rejects this host's credentials: it belongs to a different cluster, because the restored
+      # cluster accepts them. Also skip the server if this host has no credentials with which to ask.
       if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
-      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
+      die 75 "could not read whether etcd on ${host} belongs to the restored cluster: $(<"${SCRATCH}/error")" \
         'run this script again in a minute'
     elif [[ "${published%.*}" == "${name}" ]]; then
       echo "${host}"
@@ -813,9 +820,8 @@ find_server_in_restored_cluster() {
   done
 }
 
-# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the start
-# guard's directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery
-# is needed.
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start. No other server can have
+# joined by then, so running phase 4 again is enough. No new recovery is needed.
 is_phase_4_interrupted() {
   if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -830,8 +836,8 @@ require_no_partial_rollback() {
   fi
 }
 
-# Exits unless every other recovery on this host has finished or been rolled back.
-# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
+# Exits unless every other recovery on this host has finished or been rolled back. An unfinished recovery must be dealt
+# with first, because the etcd data that it has set aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
   for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
@@ -843,14 +849,14 @@ require_no_unfinished_recovery() {
   done
 }
 
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
 get_host_of_recovery() {
   local without_cluster="${1#"${CLUSTER}-"}"
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# Succeeds if the recovery in a directory has set the old etcd data aside, but has neither started with new data nor
-# finished a rollback.
+# Succeeds if the recovery in a directory has stopped halfway. That means that the old etcd data is set aside, but the
+# host has neither started with new data nor finished a rollback.
 is_unfinished_recovery_dir() {
   local directory="$1"
   local state
@@ -871,11 +877,11 @@ is_unfinished_recovery_dir() {
 get_recovery_id_from_etcd() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -895,8 +901,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -941,16 +947,16 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
+# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
@@ -968,6 +974,7 @@ is_recovery_in_state() {
   is_one_of "${state}" "$@"
 }
 
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
@@ -983,8 +990,8 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == credentials.sh
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
-# for etcdctl.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1008,10 +1015,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1033,7 +1040,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -1075,8 +1082,8 @@ require_valid_certificates() {
   done
 }
 
-# Prints advice on replacing a bad certificate and its key. It does not suggest restoring a whole backup: the scripts
-# refuse that while the cluster has quorum, and otherwise it would discard this host's newer etcd data.
+# Prints advice on replacing a bad certificate and its key. Restoring a whole backup is not suggested, because that
+# would discard this host's newer etcd data. The scripts also refuse a restore while the cluster has quorum.
 get_certificate_fix() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
@@ -1088,7 +1095,7 @@ get_certificate_fix() {
   if [[ -n "${archive}" ]]; then
     echo "take the certificate and its key from the last backup, as root: tar -xf ${archive@Q} -C ${DATA_DIR@Q} --backup=numbered certificates/${name}.crt certificates/${name}.key"
   else
-    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. Without one, run bash recover.sh on another server, and replace ${HOST}"
+    echo "copy ${name}.crt and ${name}.key from a backup archive of ${HOST} to ${DATA_DIR}/certificates. If there is no backup, run bash recover.sh on another server, and replace ${HOST}"
   fi
 }
 
@@ -1103,7 +1110,7 @@ require_signed_certificate() {
   die 78 "${name}.crt is not valid: ${verdict}" "${fix}"
 }
 
-# Exits unless openssl can generate a throwaway key. If it cannot load its algorithms, it rejects every certificate.
+# Exits unless openssl can generate a throwaway key. A broken openssl would make every certificate look invalid.
 require_working_openssl() {
   local error
   if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
@@ -1120,7 +1127,7 @@ require_address_in_certificate() {
   fi
 }
 
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+# Prints the SHA-256 of a CA certificate. This hash identifies the cluster, and is part of the join token in etcd.
 get_ca_fingerprint() {
   local certificate="$1"
   openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
@@ -1134,8 +1141,8 @@ get_ca_fingerprint() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1163,14 +1170,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
   local client_url="$1"
   etcd_http_request 5 "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
+# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
+# member serves clients only after it has first had a leader.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1203,6 +1211,7 @@ probe_server() {
   echo unreachable
 }
 
+# Prints the state of a server that has an open port, in the format of probe_server.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -1238,6 +1247,7 @@ probe_etcd_servers() {
   done <<<"${answers}"
 }
 
+# Prints a server's name, followed by its state from probe_server.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -1256,15 +1266,14 @@ get_other_servers_in_state() {
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1272,7 +1281,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1330,13 +1339,14 @@ set_host_address() {
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1373,10 +1383,11 @@ probe_api() {
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1397,8 +1408,8 @@ add_time_for_name_lookup() {
   echo "${seconds}"
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1409,13 +1420,13 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
-# request, with its own login, to look it up.
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. That saves an etcd request and login on each later
+# read.
 load_etcd_key_prefix() {
   KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
 get_control_plane_etcd_value() {
   local key="$1"
   local root
@@ -1434,14 +1445,15 @@ get_control_plane_etcd_value() {
 
 # Exits unless this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
 # ports, and the service that the inventory describes. These checks do not depend on quorum being lost, so a healthy
-# cluster passes them too. `directory` has the credentials: it is the data directory or an extracted backup.
+# cluster passes them too. The credentials are read from the argument `directory`, which is the data directory or an
+# extracted backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
-  # Phase 3 signs a certificate for a new address.
+  # A new address need not be in the certificate yet, because phase 3 signs a new certificate for it.
   if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
   require_valid_api_certificates
   require_movable_etcd_data
@@ -1449,18 +1461,18 @@ require_recoverable_host() {
   require_service_matches_inventory "${directory}"
 }
 
-# Exits unless this machine has the release of the Control Plane that wrote the backup to be restored.
+# Exits unless the installed Control Plane is of the release that wrote the backup.
 # Rarely: a backup is restored
-require_installed_version_of_backup() {
+require_installed_version_fits_backup() {
   local version
   if [[ ! -e "${SCRATCH}/backup/running.json" ]]; then return 0; fi
   version=$(get_installed_version)
-  require_version_of_backup 'this machine' "${version}"
+  require_version_fits_backup 'this machine' "${version}"
 }
 
-# Exits unless there is data or a backup to restore, it matches any checksum in the inventory, and a second attempt
-# restores the same data as the first.
-# The arguments are what the inventory says to restore. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+# Exits unless there is data or a backup to restore that matches the inventory's checksum, if it has one.
+# Also exits if a repeated attempt would restore different data than the first attempt.
+# The arguments come from the inventory. Sets BACKUP_FILE and CREDENTIALS_DIR, and sets SOURCE to what is restored:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
 #   restored   nothing, because phase 2 has already put a snapshot in place
@@ -1470,7 +1482,7 @@ select_restore_source() {
   if is_original_etcd_moved_aside; then
     SOURCE='restored'
     require_unchanged_restore_source
-    require_restored_data_unused
+    require_control_plane_still_stopped
   elif is_own_data_requested; then
     SOURCE='local'
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
@@ -1479,20 +1491,20 @@ select_restore_source() {
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
-  elif [[ -n "${planned_file}" ]] && ! has_earlier_restored_cluster; then
+  elif [[ -n "${planned_file}" ]] && ! has_earlier_recovery_started_cluster; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
-    require_checksum "${planned_file}" "${planned_sha256}"
+    require_matching_file_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
-    require_no_running_server
+    require_no_other_etcd_running
     die_listing_available_backups "${DATA_DIR} contains no Control Plane data"
   fi
   # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Exits instead of suggesting a backup if another server's etcd is running: that server has newer data, and may already
-# have been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
-require_no_running_server() {
+# Exits if another server's etcd is running, so that the operator is not told to restore a backup here. That server has
+# newer data, and may already have been recovered. Without certificates, this machine can only test for open peer ports.
+require_no_other_etcd_running() {
   local host listening
   local -a peer_urls=()
   for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
@@ -1507,7 +1519,7 @@ require_no_running_server() {
 
 # Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
 # then lost again, this host's data is newer than the snapshot that the inventory names.
-has_earlier_restored_cluster() {
+has_earlier_recovery_started_cluster() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,quorum-intact} || has_finished_job "${directory}" undo; then continue; fi
@@ -1517,6 +1529,7 @@ has_earlier_restored_cluster() {
   return 1
 }
 
+# Exits if --from names different data than phase 2 has already restored.
 require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
@@ -1527,8 +1540,8 @@ require_unchanged_restore_source() {
   fi
 }
 
-# Exits if the Control Plane is running on the restored data, which it must not do before phase 4.
-require_restored_data_unused() {
+# Exits if the Control Plane is already running on the restored data. It must not start before phase 4.
+require_control_plane_still_stopped() {
   local state stop_command
   state=$(get_service_state)
   if [[ "${state}" != 'stopped' ]]; then
@@ -1537,7 +1550,7 @@ require_restored_data_unused() {
   fi
 }
 
-require_checksum() {
+require_matching_file_checksum() {
   local file="$1" expected="$2"
   local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
   require_responding_file_system "${file}" "${fix}"
@@ -1550,8 +1563,9 @@ require_checksum() {
 }
 
 # Exits unless the data to restore is intact and fits on the disk, the Control Plane is of the release that wrote it,
-# and no server that answers has a higher revision. Without --from, a local backup with a higher revision stops it too.
-# Sets LOCAL_BACKUPS. If this host's etcd is not running, sets FILE_REVISION to the revision of its database file.
+# and no server that answers has a higher revision. Without --from, it also exits if a local backup has a higher
+# revision.
+# Sets LOCAL_BACKUPS. If this host's etcd is not running, also sets FILE_REVISION, the revision of etcd's database file.
 require_usable_restore_source() {
   local own_revision
   LOCAL_BACKUPS='' FILE_REVISION=''
@@ -1560,7 +1574,7 @@ require_usable_restore_source() {
   fi
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
-    require_installed_version_of_backup
+    require_installed_version_fits_backup
     require_highest_revision "${BACKUP_REVISION}"
     require_backup_voters_fenced
     own_revision=$(get_own_revision)
@@ -1568,12 +1582,13 @@ require_usable_restore_source() {
       warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
     fi
   elif [[ "${SOURCE}" == 'local' ]]; then
-    require_local_data
+    require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
-    # If the revision to restore is still unknown, phase 1 makes the comparisons before anything is stopped.
+    # The revision to restore may still be unknown. Phase 1 then compares it with the other servers and the backups,
+    # before anything is stopped.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
-      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_of_backup; fi
+      if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi
     elif [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_highest_revision "${REVISION_OF["${HOST}"]}"
       if ! is_own_data_requested; then require_no_newer_backup "${REVISION_OF["${HOST}"]}" "${LOCAL_BACKUPS}"; fi
@@ -1587,7 +1602,7 @@ get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then echo "${FILE_REVISION}"; else echo "${REVISION_OF["${HOST}"]}"; fi
 }
 
-# Succeeds if --from names this host's etcd directory, with which the operator chooses that data over any backup.
+# Succeeds if --from names this host's etcd directory. That is how the operator chooses this host's data over a backup.
 is_own_data_requested() {
   local path
   if [[ -z "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -1595,7 +1610,7 @@ is_own_data_requested() {
   [[ "${path}" == "${DATA_DIR}/etcd" ]]
 }
 
-# Like list_backups, but highest revision first. Dates can mislead: an old snapshot gets a new one when it is copied.
+# Like list_backups, but highest revision first. Dates can mislead, because copying an old snapshot renews its date.
 list_backups_by_revision() { list_backups | sort -s -k 1,1nr; }
 
 # Exits because this host's etcd data cannot be used, and lists what could be restored instead.
@@ -1616,8 +1631,8 @@ require_room_to_restore() {
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
-# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
-# backup is out of date. If it is the bundle, that member may still be running.
+# Exits if the backup has a voting member that the inventory lacks, unless the operator has fenced that member. The
+# inventory may be out of date, in which case the member could still be running.
 require_backup_voters_fenced() {
   local voter
   for voter in ${BACKUP_VOTERS}; do
@@ -1629,7 +1644,7 @@ require_backup_voters_fenced() {
 }
 
 # Exits unless this host's etcd data is complete and belongs to this cluster, and there is room to restore it.
-require_local_data() {
+require_usable_local_etcd_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt)
@@ -1639,8 +1654,8 @@ require_local_data() {
   require_free_space etcd 3 # a copy, the snapshot and the restored data
 }
 
-# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
-# another cluster.
+# Prints the revision of etcd's database file on this host. Prints nothing if the file is in use or damaged, or belongs
+# to another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
   if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
@@ -1680,10 +1695,11 @@ is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 # State in plan-recovery/, on disk or in etcd: snapshots
 
 # == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
 
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
 is_file_system_responding() {
   local path="$1"
   local status=0 timed_out=124
@@ -1706,9 +1722,9 @@ require_responding_file_system() {
 # == fencing.sh
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Exits unless --fenced names only other servers.
-# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
-# A host whose IP address has changed is also accepted, because its old machine has to be fenced.
+# Exits unless --fenced names only other servers. Two more kinds of host are accepted:
+# - a voting member listed in the backup, because the inventory may lack that server
+# - a host whose IP address has changed, because its old machine has to be fenced
 require_valid_fenced_option() {
   local backup_voters="$1"
   local host fenced="${OPTIONS[--fenced]:-}"
@@ -1725,9 +1741,8 @@ require_valid_fenced_option() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
+# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
+# running in the old cluster. The other checks would miss it, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1742,9 +1757,9 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -1789,6 +1804,7 @@ find_file_locally_or_in_backup() {
   fi
 }
 
+# Exits if a file is missing both on this machine and in the backup. The argument `user` says what needs the file.
 require_file() {
   local path="$1" user="$2"
   if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
@@ -1800,19 +1816,19 @@ require_file() {
 }
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
 get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
 }
 
-# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
-# scripts, and that would show only in phase 4, when the databases are already down.
+# Checks that the API's TLS files exist and have not expired. With bad files, the API would fail to start or would
+# reject the scripts. Without this check, nobody would notice until phase 4, when the databases are already down.
 require_valid_api_certificates() {
   local installed paths path file
   if ! installed=$(list_tls_files); then
-    warn "could not list the TLS files of ${SERVICE}, so only those that the inventory or a backup names are checked"
+    warn "could not list the TLS files of ${SERVICE}, so this checks only the TLS files listed in the inventory or the backup"
     installed=''
   fi
   paths=$(
@@ -1832,8 +1848,8 @@ require_valid_api_certificates() {
   if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
 }
 
-# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
-# only some of them have.
+# Succeeds if a certificate has expired. A file with several CA certificates never counts as expired, because the file
+# stays usable as long as one of them is valid.
 has_expired_certificate() {
   local file="$1"
   local count text
@@ -1844,9 +1860,9 @@ has_expired_certificate() {
   ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
 }
 
-# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
-# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
-# covers the former address and none covers the new one.
+# Checks that the API's certificate covers this host's new address. The scripts cannot reissue the certificate, because
+# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So this exits if
+# some file covers the old address and no file covers the new address.
 require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''
@@ -1858,7 +1874,7 @@ require_api_cert_for_new_address() {
   done <<<"${paths}"
   if [[ -n "${outdated}" ]]; then
     die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
-      "install one that does as ${outdated}, then run this script again"
+      "replace ${outdated} with a certificate that covers ${ADDRESS}, then run this script again"
   fi
 }
 
@@ -1897,12 +1913,12 @@ list_tls_files() {
 }
 
 # == configured-files.sh
-# Finds the files that the Control Plane's settings name.
+# Finds the API's TLS files, whose paths are in the Control Plane's settings.
 
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
 extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
-# Prints the paths of the API's TLS files in a Control Plane configuration file. A new machine may not have it yet.
+# Prints the paths of the API's TLS files from a Control Plane configuration file, or nothing if that file is missing.
 list_tls_files_in_config() {
   local config="$1"
   if [[ ! -e "${config}" ]]; then return 0; fi
@@ -1940,11 +1956,12 @@ start_temporary_etcd() {
     'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
   fi
   [[ "${LAST_STATE}" == 'ready' ]]
 }
 
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
 probe_temporary_etcd() {
   local error
   if [[ ! -d "/proc/${ETCD_PID}" ]]; then
@@ -1968,8 +1985,8 @@ is_login_denied() {
   [[ "${error}" == *'authentication failed'* ]]
 }
 
-# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
-# connected, etcd takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
+# because it is built to survive crashes.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -1977,6 +1994,7 @@ stop_temporary_etcd() {
   ETCD_PID=''
 } 2>/dev/null
 
+# Exits if another process is using the ports that the temporary etcd needs.
 require_free_loopback_ports() {
   local taken
   taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
@@ -1986,16 +2004,16 @@ require_free_loopback_ports() {
   fi
 }
 
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
+# Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
+# differ from that of every earlier restore, even on a rebuilt machine.
 restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
-  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
-  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
+  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -2028,9 +2046,10 @@ jq_describe_planned_container() {
 #
 # Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
 # not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
+# Rule: a recovery proceeds only if all of these are true:
+# - No server has a leader, and too few voting members can run to elect one.
+# - The operator confirms that every unreachable server is fenced.
+# - No running server has newer data than the data to be restored.
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
@@ -2047,8 +2066,8 @@ assess_quorum_from_probes() {
 }
 
 # Exits unless no server has a leader, and too few voting members can run to elect one. Unreachable servers count as
-# down here, so phase 1 must also have the operator confirm that they are off. `source` is `local` if this host's own
-# etcd data is to be restored.
+# down here, so phase 1 must also have the operator confirm that they are off. The argument is `local` if the recovery
+# restores this host's own etcd data.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
@@ -2061,7 +2080,7 @@ require_quorum_lost() {
     if [[ "${service_state}" != 'stopped' ]]; then
       stop_command=$(get_stop_command)
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
+        "if it has just started, wait a minute; otherwise correct the ports. If the ports are right and it cannot start: ${stop_command}, then run this script again"
     fi
     # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
     if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
@@ -2070,7 +2089,7 @@ require_quorum_lost() {
   # Rarely: no server can report the voting members
   if ! is_one_of running "${STATE_OF[@]}" && ! has_marker_file id; then require_no_serving_client; fi
 
-  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
+  # This host cannot vote if its certificate lacks its new address, because the old members then reject it.
   if is_certificate_for_old_address; then STATE_OF["${HOST}"]='moved'; fi
 
   if ! is_one_of "${STATE_OF["${HOST}"]}" running unreachable; then assess_quorum_from_probes; fi
@@ -2085,7 +2104,7 @@ require_quorum_lost() {
 
 # Prints advice for the case that enough voting members can run to elect a leader.
 get_quorum_not_lost_advice() {
-  local start_command advice='quorum is not lost: start them and let them reach each other'
+  local start_command advice='quorum is not lost: start those servers, and let them reach each other'
   if has_marker_file id; then
     echo 'to return to the old cluster, roll back with rollback.sh. To continue this recovery, power off the other servers and run this script again'
     return
@@ -2095,7 +2114,7 @@ get_quorum_not_lost_advice() {
     advice+=" (here: ${start_command})"
   fi
   advice+='. If the data here is damaged, add --from BACKUP'
-  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any server that has not rejoined since an earlier recovery'; fi
   echo "${advice}"
 }
 
@@ -2153,7 +2172,7 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
@@ -2163,25 +2182,25 @@ require_highest_revision() {
 
 # == assess-server-probes.jq
 
-# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
-# that result, and a phrase that says how many voting members can run.
+# Decides whether quorum is lost. Reads a line ID STATE VOTING_MEMBERS for each server. Prints
+# RESULT;SERVERS;TALLY. RESULT is a word such as `lost` or `kept`, and SERVERS are the servers that cause it.
+# TALLY is a phrase that says how many voting members can run.
 jq_assess_server_probes() {
   jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
+    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+    # if no list has a majority. So this uses the list that is closest to a majority.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2189,9 +2208,11 @@ jq_assess_server_probes() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-    # the result.
+    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+    # requires:
+    # - No server has a leader, or may have one.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2214,7 +2235,7 @@ jq_assess_server_probes() {
 # State in plan-recovery/, on disk or in etcd: leader-seen
 
 # == facts.sh
-# Collects the facts from which the restore plan is derived. The preflight checks have already observed most of them.
+# Collects the facts about the cluster from which the restore plan is derived. Most come from the preflight checks.
 
 # Prints the facts for the restore plan as JSON. The first argument says whether phase 3 invalidates old etcd auth
 # tokens: never, always or if-needed. Further arguments are JSON objects with facts about the orchestrator.
@@ -2224,7 +2245,7 @@ describe_facts() {
   local digest='' is_new='true' leader_seen=''
   hosts=$(describe_hosts)
   uptime=$(get_uptime)
-  progress=$(describe_progress)
+  progress=$(describe_recovery_progress)
   addresses=$(format_new_addresses)
   # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
   # data is identified by its revision instead.
@@ -2247,15 +2268,15 @@ describe_facts() {
 }
 
 # Prints the state of the recovery in RUN_DIR, and the name of this host's current recovery, if it has one.
-describe_progress() {
+describe_recovery_progress() {
   local current state
   current=$(get_current_recovery_dir plan-recovery)
   state=$(get_recovery_state "${RUN_DIR}")
   echo "${state}${current:+ ${current##*/}}"
 }
 
-# Prints a line for each host. A client host's line is `client` and the result of describe_client. A server's line is
-# `server`, its name, the results of probing its etcd, and any of these flags:
+# Prints a line for each host. For a client host, the line is `client NAME STATE`. For a server, it is `server NAME
+# STATE REVISION VOTERS HAS_LEADER`, which describes the server's etcd, followed by any of these flags:
 #   stopped   an earlier attempt at this recovery has stopped its Control Plane, and its machine is up
 #   moving    its address has changed in this run, so its old machine may still be running at the former address
 #   moved     this host has a new address, or its files may not have the inventory's address yet
@@ -2294,7 +2315,8 @@ list_options_affecting_plan() {
   done
 }
 
-# Prints HOST=replace or HOST=retire for each such decision, whether made in this run or earlier in this recovery.
+# Prints the operator's decisions about lost hosts, as HOST=replace or HOST=retire. Includes earlier runs of this
+# recovery.
 get_lost_host_decisions() {
   load_lost_host_decisions ''
   add_lost_hosts_from_options
@@ -2316,7 +2338,7 @@ describe_backup() {
 describe_earlier_attempt() {
   local plan source='' revision='' current='' markers=''
   if [[ ! -d "${RUN_DIR}" ]]; then return 0; fi
-  plan=$(read_stored_plan '{promotion, steps}')
+  plan=$(get_restore_plan_field '{promotion, steps}')
   if [[ "${SOURCE}" == 'restored' ]]; then source=$(<"${RUN_DIR}/source") revision=$(<"${RUN_DIR}/revision"); fi
   if has_marker_file current; then current=$(<"${RUN_DIR}/current"); fi
   if has_marker_file hold-promotions; then markers+=' hold-promotions'; fi
@@ -2325,8 +2347,8 @@ describe_earlier_attempt() {
     --arg current "${current}" --arg markers "${markers}"
 }
 
-# Prints the database nodes in the data that will be restored, as JSON: null if that data cannot be read. Prints nothing
-# with --skip-forecast.
+# Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
+# cannot be read. With --skip-forecast, prints nothing.
 describe_databases() {
   local file='etcd/member/snap/db' own_revision state
   if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
@@ -2340,9 +2362,9 @@ describe_databases() {
   echo "{\"databases\": ${state}}"
 }
 
-# Prints the database nodes and the time of this host's last heartbeat, from the given database file or backup.
-# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
-# larger than 256 MB or does not fit: it only serves to predict what happens to each node, which is not worth a delay.
+# Reads the etcd data to be restored, and prints its Postgres nodes and the time of this host's last heartbeat. The
+# running etcd rejects every login without quorum, so this starts a temporary etcd on a copy in memory.
+# Fails if the data exceeds 256 MB or does not fit. The result is only used for a forecast, which is not worth a delay.
 read_state_to_restore() (
   local file="$1"
   local copy="${SCRATCH}/preview" copies=1 size free written_at
@@ -2367,8 +2389,8 @@ read_state_to_restore() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# If another server has a leader while this host has none, this host was cut off by a network partition. Writes this
-# host's etcd revision to the scratch directory as evidence. check.sh is read-only, so phase 1 saves that file to disk.
+# Records evidence of a network partition: another server has a leader while this host has none. The evidence is this
+# host's etcd revision. It goes to the scratch directory, because check.sh is read-only; phase 1 later saves it to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
@@ -2384,13 +2406,13 @@ record_evidence_of_partition() {
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-read_stored_plan() {
+get_restore_plan_field() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Prints the addresses that differ from the inventory's, in the form of --moved.
+# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
 format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
@@ -2404,7 +2426,8 @@ format_new_addresses() {
 # == describe-earlier-attempt.jq
 
 # Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of that
-# attempt's restore plan. Earlier releases wrote marker files instead, which arrive in $current and $markers.
+# attempt's restore plan. Earlier releases had no restore plan and wrote marker files. $current and $markers
+# carry what those files say.
 jq_describe_earlier_attempt() {
   jq '
     def has_marker($name): $markers | contains($name);
@@ -2423,8 +2446,8 @@ jq_describe_earlier_attempt() {
 # Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
 # snapshot is a backup too, but contains no certificates or configuration.
 
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
+# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
+# each name, because the clock may have been wrong.
 list_archives() {
   local candidate
   for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
@@ -2486,8 +2509,8 @@ reject_backup() {
   die 78 "${file} ${problem}" 'copy the file again, or use another backup'
 }
 
-# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
-# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
+# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
 get_snapshot_status() {
   local file="$1"
   local header='invalid database|file size too small|checksum error|version mismatch'
@@ -2496,7 +2519,8 @@ get_snapshot_status() {
     with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}"
 }
 
-# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
+# Prints a snapshot's revision, key count, storage version, size and CA fingerprint as JSON, for a backup's manifest.
+# Prints nothing if etcdutl finds the snapshot damaged.
 get_snapshot_metadata() {
   local file="$1" size token report
   size=$(get_file_size "${file}") || return
@@ -2528,19 +2552,20 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
-# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
-# status of the original failure.
+# After a failed read of an archive, finds out whether the archive is to blame. The cause may instead be the
+# destination, such as a full disk, so this reads the archive again without writing anything. Exits if the second read
+# fails too. Otherwise returns the status of the first failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \
-    || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
+    || ! is_tar_archive_readable read_and_discard_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"
 }
 
-test_read_archived_snapshot() { stream_snapshot "$@" >/dev/null; }
+# Reads the snapshot in an archive and discards it, to test whether the archive is readable.
+read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
@@ -2551,7 +2576,7 @@ require_snapshot_checksum() {
   fi
 }
 
-# Writes the etcd snapshot of a backup to `target`. open_backup must have verified the backup into `directory` first. A
+# Writes the etcd snapshot of a backup to the path `target`. Call open_backup first, with the same `directory`. A
 # snapshot from an archive is checked against the manifest.
 extract_snapshot() {
   local file="$1" directory="$2" target="$3"
@@ -2573,10 +2598,12 @@ extract_snapshot() {
 # ==== 9. Restore ======================================================================================================
 
 # == backups.sh
-# Compares this host's etcd data with its backups. `backups` is the output of list_backups, highest revision first.
+# Compares this host's etcd data with its backups. The argument `backups` is the output of list_backups, highest
+# revision first.
 
-# Exits if a backup on this host has a higher revision than the data to restore, as after a disk was restored from an
-# image. That backup is not chosen automatically, because it could come from a recovery that was rolled back.
+# Exits if a backup on this host has a higher revision than the data to restore. That happens, for example, after a disk
+# was restored from an image. The operator has to choose, because the backup could be from a recovery that was rolled
+# back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -2601,10 +2628,13 @@ require_no_newer_backup() {
 
 # == force-new-cluster.sh
 
-# Exits unless this machine either manages a Swarm that is usable and has no other recovery in progress, or has a stack
-# file from which to create one.
-# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, force (docker swarm init --force-new-cluster),
-# create, or replace (leave the Swarm and create an empty one, because this machine's address has changed).
+# Exits unless this machine manages a usable Swarm with no other recovery in progress, or has a stack file for creating
+# a new Swarm.
+# Sets SWARM_ACTION to what phase 1 must do to get a Swarm with a leader:
+#   keep      nothing
+#   force     run docker swarm init --force-new-cluster
+#   create    create an empty Swarm, if there is none, and deploy the stack file
+#   replace   leave the Swarm and create an empty Swarm, because this machine's address has changed
 assess_swarm() {
   local node_state
   load_docker_info
@@ -2637,14 +2667,14 @@ assess_swarm() {
   fi
 }
 
-# Refuses to create a Swarm while the files of the old one exist. After --force-new-cluster has failed, Docker can
-# report no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+# Refuses to create a Swarm while the old Swarm's files exist. After --force-new-cluster has failed, Docker can report
+# no Swarm although those files are intact. A deliberate "docker swarm leave" would have deleted them.
 require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
     die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
-      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, so that this script creates a new Swarm"
+      "systemctl restart docker, then run this script again. If Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
 }
 
@@ -2683,7 +2713,7 @@ get_swarm_action() {
     echo force
   else
     wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager, or stop it on the others, so that a new Swarm cluster is forced here' elected probe_swarm_leader
+      'restart Docker on each manager. Or stop Docker on the other managers, so that this script forces a new Swarm cluster here' elected probe_swarm_leader
     echo keep
   fi
 }
@@ -2701,6 +2731,7 @@ count_other_managers() {
   echo "${reachable} ${#other_managers[@]}"
 }
 
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
@@ -2718,10 +2749,10 @@ require_safe_to_force_new_cluster() {
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'force a new Swarm cluster yourself, unless the Swarm is autolocked: docker swarm init --force-new-cluster; then run this script again'
+      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
   elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
-      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
 
@@ -2736,6 +2767,7 @@ require_no_other_recovery_in_swarm() {
   fi
 }
 
+# If the Control Plane's service is missing or only partly deployed, checks that a stack file can deploy it again.
 require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
@@ -2760,8 +2792,8 @@ list_force_new_cluster_options() {
   } | paste -sd ' '
 }
 
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
@@ -2779,14 +2811,14 @@ get_advertise_address() {
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
-# Prints the address from which this machine reaches another.
+# Prints the local IP address that this machine uses to reach the given IP address.
 get_source_address() {
   local ip_address="$1"
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
 }
 
 # == settings.sh
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
 
 # Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
@@ -2798,9 +2830,12 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
-# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
-# recovery saved before it left the old Swarm, and the running Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
+# later sources take precedence:
+#   1. this host's newest backup
+#   2. the backup that is being restored
+#   3. the settings that this recovery saved before leaving the old Swarm
+#   4. the running Docker
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -2812,6 +2847,7 @@ load_swarm_settings() {
   )
 }
 
+# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
 get_archived_swarm_settings() {
   local archive
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
@@ -2827,8 +2863,8 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Prints an address from the saved Swarm settings, such as listenAddress, but only if this machine still has that
-# address. The settings may come from a lost machine or a former network.
+# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
+# that address, because the settings may come from a lost machine or a former network.
 get_saved_address_if_local() {
   local name="$1"
   local address
@@ -2881,9 +2917,9 @@ report_new_swarm_settings() {
 
 # == swarm-settings.jq
 
-# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
-# in docker-state.json.
+# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
+# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
+# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
 jq_swarm_settings() {
   jq '
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
@@ -2913,8 +2949,8 @@ jq_swarm_settings() {
 
 # == swarm-init-options.jq
 
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
-# Docker's defaults, one word per line.
+# Converts the settings of a Swarm to options for "docker swarm init", one word per line. Only cluster-wide
+# settings are included, and only if they differ from the default.
 jq_swarm_init_options() {
   jq '
     def option($name; $default): values | select(. != $default) | $name, .;
@@ -2934,9 +2970,9 @@ jq_swarm_init_options() {
 
 # == swarm/new-address.sh
 
-# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
-# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
-# node's address is still valid if the Swarm runs on a separate network that has not changed.
+# Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
+# A Swarm node keeps the address with which it joined, even after --force-new-cluster. Fails if that address still
+# works, as when the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -2957,11 +2993,11 @@ has_stale_swarm_address() {
 # Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
 # the rehearsal (the scheduled test restore of a backup).
 
-# Exits unless this machine still has the host name, if any, that the Control Plane's placement constraints require.
-# Without a Swarm leader, the constraints cannot be read, and checking after --force-new-cluster is too late, because
-# that takes the databases down. In that case, this exits if the last container had another host name and the stack file
-# also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host name may come
-# from "hostname:".
+# Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
+# Docker shows the constraints only while the Swarm has a leader. Checking after --force-new-cluster is too late,
+# because the databases are down by then. So without a leader, this exits only if both of these signs agree:
+#   - The last container had a different host name. That alone could come from "hostname:" in the stack file.
+#   - The stack file requires that former name. That alone could mean that the file is outdated.
 require_unchanged_host_name() {
   local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep force; then return 0; fi # a new Swarm pins the service to this node
@@ -2974,7 +3010,7 @@ require_unchanged_host_name() {
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
   if [[ ! -s "${STACK_PATH}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after it has forced a new Swarm cluster, until you change that constraint"
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. But if the service has the constraint node.hostname==${former}, phase 1 will stop after forcing a new Swarm cluster. You must then change that constraint"
     return
   fi
   stack=$(read_stack_file "${STACK_PATH}")
@@ -2983,11 +3019,12 @@ require_unchanged_host_name() {
 }
 
 # == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
-# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". YAML that this
+# parser does not understand never blocks a recovery, because the checks object only to values that the parser has
+# found.
 
-# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
-# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+# Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
+# of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
 read_stack_file() {
   local file="$1"
   awk '
@@ -3057,8 +3094,8 @@ read_stack_file() {
   ' "${file}"
 }
 
-# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
-# expression.
+# Prints each value of a parsed stack file whose path matches an extended regular expression. A path looks like
+# /services/host-1/image.
 get_stack_values() {
   local stack="$1" pattern="$2"
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
@@ -3081,9 +3118,9 @@ describe_swarm() {
 
 # == force-new-cluster-addresses.jq
 
-# Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
-# the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
-# node that listened on all addresses listens on $interface instead.
+# Prints the options that make "docker swarm init --force-new-cluster" keep the addresses of this Swarm node,
+# one word per line. The input is docker-state.json. If that file has no address to advertise, $address is
+# used. If $interface is set, it replaces the listen address 0.0.0.0.
 jq_force_new_cluster_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
@@ -3125,6 +3162,7 @@ probe_service_node() {
   probe_node "${node}"
 } 2>/dev/null
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
@@ -3137,15 +3175,16 @@ probe_node() {
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
-# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
-# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - An option or an answer changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
-# that there are no decisions.
+# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
+# that key.
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -3167,9 +3206,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
-# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
-# it without a replacement).
+# Records the hosts in --also and --retire as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is
+# lost, so it does not overwrite an earlier decision to retire that host.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -3188,7 +3226,7 @@ is_restoring_etcd() {
 # An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
 # the file name, because files get renamed in transit.
 
-# Passes standard input through the given decoders, outermost first.
+# Decrypts and decompresses standard input by piping it through the given programs, such as age and gzip, in order.
 decode_backup() {
   local decoder="$1"
   if (($# > 1)); then
@@ -3200,21 +3238,22 @@ decode_backup() {
   fi
 }
 
-# Succeeds if age or a decompressor has either worked, or reported a damaged file or a wrong key. Fails for an error
-# that says nothing about the backup, such as a lack of memory.
-has_decoder_expected_outcome() {
+# Succeeds if the result of age or a decompressor says something about the backup: it is intact, it is damaged, or the
+# key is wrong. Fails for an unrelated error, such as a lack of memory.
+is_decoder_result_conclusive() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  # An I/O error is not damage, but age's message would match below, because it names the part that was being read.
+  # Rule out an I/O error first. age's message for it can contain a word such as "header", and would look like damage.
   if [[ "${error}" == *'read /dev/stdin: '* ]]; then return 1; fi
   has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if a backup archive can be decrypted and decompressed to its end. This runs the first decoder alone, then the
-# first two, and so on, because the failure of one program looks like a truncated file to the next.
+# Succeeds if a backup archive can be decrypted and decompressed to its end. To find out which program fails, this runs
+# the first program alone, then the first two, and so on. In a full pipeline, one program's failure looks like a
+# truncated file to the next program.
 is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0
@@ -3222,7 +3261,7 @@ is_backup_decodable() {
   read -ra decoders <"${directory}/decoders"
   for ((count = 1; count <= ${#decoders[@]}; count++)); do
     error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    has_decoder_expected_outcome "${status}" "${error}" \
+    is_decoder_result_conclusive "${status}" "${error}" \
       || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
     if ((status != 0)); then return 1; fi
   done
@@ -3254,10 +3293,10 @@ stream_snapshot() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -3284,11 +3323,10 @@ read_etcd_state_under_key_root() {
 
 # == decode-records.jq
 
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -3302,6 +3340,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
+    # added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -3310,8 +3350,8 @@ jq_decode_records() {
 
 # == summarize-nodes.jq
 
-# Reads the databases' state in etcd, and keeps only the fields that forecast_node needs. Patroni's keys can contain
-# passwords, which must stay out of the restore plan, because other people may review it.
+# Reduces the state of the databases in etcd to the fields that forecast_node needs. The rest must stay out of
+# the restore plan: Patroni keys can contain passwords, and other people may review the plan.
 jq_summarize_nodes() {
   jq '
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
@@ -3327,7 +3367,8 @@ jq_summarize_nodes() {
 
 # == collect-facts.jq
 
-# Builds the facts for a restore plan from the arguments of describe_facts, and merges in the JSON objects on stdin.
+# Builds the JSON object of facts about the cluster from which the restore plan is derived. describe_facts
+# passes most facts as arguments, and the rest as JSON objects on standard input.
 jq_collect_facts() {
   jq '
     def lines: split("\n")[] | select(. != "");
@@ -3360,14 +3401,14 @@ derive_restore_plan() {
   jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the effects of the restore plan in the given file, as lines for announce_planned_effects.
+# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
 list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
 describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
 
-# Explains why the restore plan blocks promotion in every database node with replicas. It does so only if the operator
-# may not expect that: --no-partition was given in vain, or there is no prompt to ask about a network partition.
-report_reason_to_hold() {
+# Explains why the restore plan holds every database node with replicas, if that could surprise the operator. There are
+# two such cases: --no-partition was given but has no effect, or the script could not ask about a network partition.
+explain_why_nodes_are_held() {
   local file="$1"
   local reason
   local -A explanation=(
@@ -3391,13 +3432,13 @@ report_reason_to_hold() {
 # Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
 jq_plan_restore() {
   jq '
-    # Decides the rule by which phase 3 treats each database node with replicas.
+    # Decides whether phase 3 keeps the primary of each database node with replicas, or holds all such nodes.
     #
-    # The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
-    # discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
-    # partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
-    # exactly like a plain power failure, so only the operator can rule it out. Evidence of a missed failover overrides
-    # that answer.
+    # The local etcd data may have missed a Patroni failover. Restoring it could then promote a former primary,
+    # and discard newer commits. So the rule is `hold-all` by default. It is `keep-primaries` if nothing suggests
+    # a missed failover, and a network partition is ruled out.
+    # Only the operator can rule out a partition, because from this host it can look like a power failure.
+    # Evidence of a missed failover overrides what the operator says.
 
     def own: .host as $host | .servers[] | select(.id == $host);
     def other_servers: .host as $host | .servers[] | select(.id != $host);
@@ -3406,16 +3447,17 @@ jq_plan_restore() {
     def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
-    # Which data is restored. If the inventory names a snapshot that seems newer than the local etcd data, the result is
-    # "freshest": phase 1 then uses whichever of the two proves to be newer.
+    # Says which data is restored. The result "freshest" means that a snapshot from the inventory seems newer than
+    # the local etcd data. Phase 1 then compares the two, and uses the newer.
     def restore_source:
       if .source != "local" then .source
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # The revision at which the local etcd lost its leader, or null if it may have missed changes before that. A member
-    # that restarts without quorum does not answer clients, so one that answers "no leader" has been running since it
-    # last had a leader. Phase 1 stops etcd, so a later check reuses the earlier result, unless the revision has grown.
+    # Returns the revision at which the local etcd lost its leader, or null if that etcd may have missed earlier
+    # changes. The answer "no leader" proves that etcd has run without a break, because a member that restarts
+    # without quorum does not answer at all. Phase 1 stops etcd, so a repeated check reuses the first result, as
+    # long as the revision has not grown.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -3441,9 +3483,10 @@ jq_plan_restore() {
         elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
         else null end;
 
-    # The promotion rule, with the hosts that are known to be running or lost. A client host that does not answer counts
-    # as lost without fencing, because Patroni demotes a primary with replicas when it loses etcd. A client host whose
-    # machine answers while its Control Plane does not may have rebooted, so it counts as neither running nor lost.
+    # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
+    # A client host that does not answer counts as lost. It needs no fencing, because Patroni demotes a primary
+    # with replicas when etcd is gone. If only the Control Plane of a client host is down, the host may have
+    # rebooted, so it is in neither list.
     def promotion:
       reason_to_hold as $reason
       | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
@@ -3477,8 +3520,9 @@ jq_plan_restore() {
       select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
     # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
     # (what it affects), a kind, and further fields that depend on the kind.
-    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
-    # applies the same rule, and jq_decide_hold later chooses the instance to promote.
+    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
+    # only a forecast. Phase 3 makes the real decision by the same rule, and jq_decide_hold chooses the instance
+    # to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
@@ -3500,7 +3544,8 @@ jq_plan_restore() {
         elif $awaited == [] then promote("is-promoted")
         elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
           promote("is-promoted-if-caught-up")
-        # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
+        # Only client hosts are absent. Their Postgres may still be running, because a Control Plane can exit just
+        # from the loss of quorum.
         elif $awaited - [$facts.servers[].id] == $awaited then
           {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
         else {kind: "is-held", hosts: ($awaited | unique_names)} end;
@@ -3571,21 +3616,23 @@ jq_plan_restore() {
       elif .kind == "is-held" then "is read-only until it can be compared with \(.hosts | names)"
       else error("unknown effect \(.kind)") end;
 
-    # The servers that the operator has to confirm as powered off or isolated. A server whose Control Plane this
-    # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+    # Lists the servers that the operator must confirm as powered off or isolated. Leaves out a server if this
+    # recovery has stopped its Control Plane. Such a server is harmless, and powering it off would take its
+    # databases down.
     def servers_to_fence:
       .host as $host
       | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_flag("stopped") | not);
       [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
       + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or client host that kept running may have one.
+    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or a client host that kept running may
+    # still use such a token.
     def must_invalidate_tokens:
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # An earlier attempt at phase 3 may have let the primaries stay. If the promotion rule has changed since, those
-    # primaries may now be outdated, so phase 3 has to run again.
+    # Whether phase 3 has to run again. It does if an earlier attempt kept the existing primaries, and the rule
+    # for promotions has changed since. Those primaries may then be outdated.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
@@ -3628,8 +3675,8 @@ jq_plan_restore() {
 # == format-effects.jq
 
 # Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
-# or a database node), the kind of effect, and its description. If there are more than 14 rows, those with the same
-# description are merged, unless $all is true.
+# or a database node), the kind of effect, and its description. A table of more than 14 rows is shortened by
+# merging rows with the same description. $all turns that off.
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
@@ -3646,11 +3693,11 @@ jq_format_effects() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
-# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
-# functions only choose from the inventory. The preflight checks then verify the choice.
+# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
+# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
+# inventory. The preflight checks then verify the choice.
 
-# Sets HOST to the inventory host that this machine is, and sets that host's addresses, paths and service name.
+# Identifies this machine in the inventory. Sets HOST, and that host's addresses, paths and service name.
 # shellcheck disable=SC2034  # no script reads all of these
 select_local_host() {
   local server
@@ -3671,12 +3718,12 @@ select_local_host() {
 find_local_host() (
   require_commands getent ip
   load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
   identify_local_host
   echo "${HOST}"
 )
 
-# Sets up a backup script, which can run on any server, to use that server's own etcd and API. Exits on a client host.
+# Sets HOST, and points a backup script at this server's own etcd and API. Exits on a client host, which has no etcd.
 select_local_server() {
   select_local_host
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
@@ -3690,6 +3737,7 @@ require_known_host() {
   if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
 }
 
+# Exits if this bundle cannot use the given host as the recovery host.
 require_possible_recovery_host() {
   local host="$1"
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
@@ -3699,7 +3747,7 @@ require_possible_recovery_host() {
   fi
 }
 
-# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -3725,6 +3773,7 @@ set_rejoin_advice() {
 
 # == api.sh
 
+# Prints a host's name if its API is up.
 print_host_if_serving() {
   local host="$1"
   if ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
@@ -3779,14 +3828,14 @@ has_tag() {
 
 # == quorum.sh
 
-# Exits if a client host's API is up, because that needs an etcd cluster with a leader. An outdated bundle may list the
-# current servers as client hosts, and would otherwise mistake their healthy cluster for a lost one.
+# Exits if a client host's API is up, which proves that some etcd cluster has a leader. An outdated bundle may list the
+# current servers as client hosts. Without this check, it would mistake their healthy cluster for a lost one.
 require_no_serving_client() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
     die 78 "the API is up on ${serving}, so some cluster has quorum, but not with the servers in this bundle's inventory" \
-      "use a current bundle. Only if the Control Plane on ${serving} belongs to another cluster, stop it, and run this script again"
+      "use a current bundle. If the Control Plane on ${serving} belongs to a different cluster, stop it instead, and run this script again"
   fi
 }
 
@@ -3794,7 +3843,7 @@ require_no_serving_client() {
 
 # == archive.sh
 
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+# Verifies the SHA-256 that etcd appends to a snapshot, because "etcdutl snapshot status" ignores that checksum.
 has_valid_snapshot_checksum() {
   local file="$1" expected actual
   expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
@@ -3802,9 +3851,9 @@ has_valid_snapshot_checksum() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
-# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
-# at worst, the operator has to fence one more host.
+# Prints the voting members in a snapshot, by searching the file for their JSON records. The pattern skips learners,
+# whose records have an extra field before the name. A recently removed member may still be found in a free page of the
+# file. At worst, the operator then has to fence one more host.
 get_snapshot_voters() {
   local file="$1"
   { grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" || has_exit_status 1; } | tr '\0' '\n' \
@@ -3849,7 +3898,7 @@ unpack_manifest() {
   fi
 }
 
-# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
+# Verifies the files in a backup archive against its manifest, and extracts every file except the etcd snapshot.
 open_archive() {
   local file="$1" directory="$2" checksums names size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
@@ -3869,19 +3918,19 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # With --apply, a large snapshot is not verified here, to avoid reading it twice: extract_snapshot verifies it before
-  # anything is stopped. --skip-snapshot skips a large snapshot too.
+  # Verify the snapshot, unless it is large and --apply or --skip-snapshot is given. With --apply, extract_snapshot
+  # verifies the snapshot before anything is stopped, so a check here would read it twice.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
   fi
 }
 
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
+# Verifies a backup of any format, and exits if the backup is unusable. Writes manifest.json to the given directory and,
+# for an archive, also extracts the certificates and configuration there.
 open_backup() {
   local file="$1" directory="$2" format version ca
-  require_responding_file_system "${file}" 'start its server, or use another copy of the backup'
+  require_responding_file_system "${file}" 'start the file server, or use another copy of the backup'
   if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"
@@ -3893,7 +3942,7 @@ open_backup() {
   fi
   version=$(jq -r .storageVersion "${directory}/manifest.json")
   if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
-    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup from etcd 3.5 or 3.6 that has never been opened by a later etcd release'
   fi
   ca=$(jq -r .ca "${directory}/manifest.json")
   if [[ -z "${ca}" ]]; then
@@ -3919,9 +3968,8 @@ get_backup_format() {
   esac
 }
 
-# Exits unless the age private key from --identity, if that is given, has any content.
-# Copies the key to the scratch directory, which is in memory, because it may come from a pipe that can be read only
-# once.
+# Exits unless the age private key from --identity is non-empty, if that option is given.
+# Copies the key to the in-memory scratch directory, because the key may come from a pipe that can be read only once.
 load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
@@ -3943,6 +3991,7 @@ read_age_private_key() {
   fi
 }
 
+# Exits if the program that decrypts or decompresses a backup is missing, or if age has no private key.
 require_decoder() {
   local file="$1" decoder="$2"
   if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
@@ -3956,8 +4005,8 @@ require_decoder() {
   fi
 }
 
-# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
-# Writes the names of the decoders that were needed to the file "decoders" there.
+# Decrypts and decompresses the first 16 MiB of an archive into head.tar in the given directory. That much includes
+# every file except the snapshot. Also lists the programs that it used, such as age and gzip, in the file "decoders".
 read_archive_head() {
   local file="$1" directory="$2"
   local format error status size
@@ -3975,21 +4024,21 @@ read_archive_head() {
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(get_file_size "${directory}/head.tar")
-    # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
+    # After 16 MiB, head closes the pipe, which makes the decoding program fail. So ignore an error at that size.
     if ((size == 16 * 1024 * 1024 || (status == 0 && size > 0))); then continue; fi
-    has_decoder_expected_outcome "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
+    is_decoder_result_conclusive "${status}" "${error}" || report_program_failure "${format}" "${status}" "${error}"
     if [[ "${format}" != 'age' ]] || ((size > 0)); then
       reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"
     fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+      'use a private key that matches before.recipients; if this key already matches, the backup is truncated or damaged'
   done
   echo "${decoders[*]}" >"${directory}/decoders"
 }
 
 # == files.sh
 
-# Sets the directory of the extracted backup from which the scripts take any file that this machine lacks.
+# Tells the scripts where a backup has been extracted. If this machine lacks a file, they then take it from there.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
 # == version.sh
@@ -4006,8 +4055,9 @@ get_release_number() {
   fi
 }
 
-# Exits if the Control Plane is of an older release than the one that wrote the data, or of a newer one without
-# --allow-upgrade. A development build has no release number to compare, so it only causes a warning.
+# Checks that a Control Plane's version (`actual`) matches the version that wrote the etcd data (`expected`). An older
+# release is refused, and a newer release needs --allow-upgrade. A development build has no release number, so it only
+# causes a warning.
 require_compatible_version() {
   local subject="$1" actual="$2" origin="$3" expected="$4"
   local actual_number expected_number
@@ -4018,7 +4068,7 @@ require_compatible_version() {
   elif ((actual_number == 0)); then
     warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
   elif ((actual_number > expected_number)); then
-    require_upgrade_allowed "${expected}" \
+    require_allow_upgrade_option "${expected}" \
       "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data irreversibly"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
@@ -4026,7 +4076,8 @@ require_compatible_version() {
   fi
 }
 
-require_upgrade_allowed() {
+# Reports that the Control Plane may upgrade the etcd data: as a warning with --allow-upgrade, and otherwise by exiting.
+require_allow_upgrade_option() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'
   if [[ -n "${OPTIONS['--allow-upgrade']:-}" ]]; then
@@ -4037,19 +4088,20 @@ require_upgrade_allowed() {
   die 78 "${problem}" "change the Control Plane version to ${expected}, then run this script again. ${alternative}"
 }
 
-# Exits if the image tag is "latest" and --allow-upgrade is missing, because that may be newer than the backup's
-# release.
+# Refuses the image tag "latest" unless --allow-upgrade is given, because such an image may be newer than the Control
+# Plane that wrote the backup.
 require_pinned_version() {
   local subject="$1" tag="$2"
   local expected number
   expected=$(get_backup_metadata .version)
   number=$(get_release_number "${expected}")
   if [[ "${tag}" != 'latest' ]] || ((number == 0)); then return 0; fi
-  require_upgrade_allowed "${expected}" \
-    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer one upgrades the data irreversibly"
+  require_allow_upgrade_option "${expected}" \
+    "${subject} has the latest Control Plane, but the backup has ${expected}: a newer release upgrades the data irreversibly"
 }
 
-require_version_of_backup() {
+# Checks that the Control Plane version `actual` is compatible with the version that the backup has recorded.
+require_version_fits_backup() {
   local subject="$1" actual="$2"
   local expected
   expected=$(get_backup_metadata .version)
@@ -4068,19 +4120,19 @@ has_image() {
 
 # Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
 # on a Swarm worker.
-probe_own_image() {
+probe_control_plane_image() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Looks on this machine for the image that a stack file names, and prints a reference to it, or nothing. If the tag is
-# missing, this tries the digest of the Control Plane's last container, and the digest recorded in the backup.
+# Prints a name under which this machine has the given image, or nothing. If no local image has the tag, tries two
+# digests: the digest of the Control Plane's last container, and the digest that the backup has recorded.
 find_local_image() {
   local image="$1"
   local own recorded candidate
   if has_image "${image}"; then echo "${image}" && return; fi
-  own=$(retry_once probe_own_image)
+  own=$(retry_once probe_control_plane_image)
   recorded=$(get_backup_metadata .image)
   for candidate in ${own} ${recorded}; do
     if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
@@ -4109,14 +4161,15 @@ require_deployable_stack() {
     if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
   done <<<"${paths}"
   require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_stack_external_resources "${stack}"
+  require_external_resources_exist "${stack}"
   require_mount_sources "${stack}"
   environment=$(list_stack_environment "${stack}")
   require_stack_env_matches_inventory "${environment}" "${fix}"
   require_stack_image "${stack}"
 }
 
-# Exits if Docker rejects the stack file. Skipped before Docker 23, or if a file that it refers to is not installed yet.
+# Exits if Docker rejects the stack file. The check is skipped before Docker 23, which lacks "stack config". It is also
+# skipped while a file that the stack file refers to is missing.
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
@@ -4131,9 +4184,9 @@ require_valid_stack_syntax() {
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# Exits if the stack file uses an external secret, config or network that does not exist. Those are stored in the Swarm,
-# so a new Swarm lacks them.
-require_stack_external_resources() {
+# Exits if the stack file uses an external secret, config or network that does not exist. Such objects are stored in the
+# Swarm itself, so a new Swarm lacks them.
+require_external_resources_exist() {
   local stack="$1"
   local objects kind name
   objects=$(list_stack_external_resources "${stack}")
@@ -4146,8 +4199,8 @@ require_stack_external_resources() {
   done <<<"${objects}"
 }
 
-# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm rejects a task
-# otherwise.
+# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm cannot start a task
+# whose mount source is missing.
 require_mount_sources() {
   local stack="$1"
   local paths path directories
@@ -4177,8 +4230,7 @@ require_stack_env_matches_inventory() {
   require_ports_match_inventory 'the stack file' "${environment}" ''
 
   # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
-  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be
-  # passwords.
+  # recovery sets that variable itself. The warning omits the values, which may be passwords.
   running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
@@ -4188,6 +4240,8 @@ require_stack_env_matches_inventory() {
   fi
 }
 
+# Checks that the Control Plane image in the stack file fits the backup's version, and is available here or in a
+# registry.
 require_stack_image() {
   local stack="$1"
   local image running tag local_image
@@ -4197,7 +4251,7 @@ require_stack_image() {
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_pinned_version 'the stack file' "${tag}"
-    require_version_of_backup 'the stack file' "${tag}"
+    require_version_fits_backup 'the stack file' "${tag}"
     if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
       warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
     fi
@@ -4207,7 +4261,7 @@ require_stack_image() {
   if { ! is_rehearsing_as_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
-    warn "a new machine also needs the image ${image}, which no registry serves here without a login. To keep a copy with your backups, see no-registry.md"
+    warn "a new machine also needs the image ${image}, which this host cannot pull from any registry without a login. To keep a copy with your backups, see no-registry.md"
   elif [[ "${image}" == *@* ]]; then
     die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
       "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
@@ -4240,13 +4294,13 @@ resolve_stack_paths() {
   done
 }
 
-# Prints the files without which "docker stack deploy" fails.
+# Prints the env files, secrets and configs that a stack file refers to. "docker stack deploy" needs them all.
 list_files_needed_by_stack() {
   local stack="$1"
   get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
 }
 
-# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+# Prints the paths on the host that this host's service mounts. Named volumes are left out.
 list_stack_mounts() {
   local stack="$1"
   {
@@ -4272,7 +4326,7 @@ list_stack_external_resources() {
     }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
 }
 
-# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+# Prints NAME=VALUE for the variables of this host's service. If a name appears twice, the later value applies.
 list_stack_environment() {
   local stack="$1"
   local paths path file
@@ -4331,8 +4385,8 @@ add_stack_version() {
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
-  # any backup.
+  # etcd's database file is usually newer than any backup: without the write-ahead log, it lacks only the last few
+  # changes.
   if [[ -n "${file_revision}" ]]; then
     info "Database file: revision ${file_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
@@ -4355,8 +4409,8 @@ die_offering_backups() {
 
 # == source.sh
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
-# credentials also come from the archive, because those are certain to match its snapshot.
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. If the backup is an archive of this host, its
+# credentials are used too, because they are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
   local summary backup_host backup_ca own_ca
@@ -4376,7 +4430,7 @@ load_backup() {
     use_archive_files "${directory}"
   elif ! has_generated_config .; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
+      "use a backup archive of ${HOST}${backup_host:+, or restore this backup as ${backup_host}}"
   fi
 }
 
@@ -4386,7 +4440,7 @@ die_of_backup_ca_mismatch() {
   local stop_command
   stop_command=$(get_stop_command)
   die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
+    "use a backup of this cluster. The exception is a new machine on which an empty cluster was initialized. In that case, stop that cluster (${stop_command}), and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
 # #### Helpers #########################################################################################################
@@ -4429,11 +4483,11 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace it with a real directory or file holding the same data'
+      'replace each with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
     fi
   done
 }
@@ -4453,7 +4507,7 @@ get_mounts_blocking_rename() {
   done </proc/self/mountinfo
 }
 
-# Exits unless the data directory has room for `copies` copies of `path`, plus 128 MiB for etcd's write-ahead log.
+# Exits unless the data directory has room for the given number of copies of a path, plus 128 MiB for etcd's WAL.
 require_free_space() {
   local path="$1" copies="$2"
   local size needed directory available
@@ -4467,8 +4521,8 @@ require_free_space() {
   fi
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -4479,8 +4533,8 @@ has_generated_config() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
 # change appends one byte to a file, because a counter variable would miss the changes made in subshells.
@@ -4491,9 +4545,9 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -4528,7 +4582,7 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
 # Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
@@ -4551,10 +4605,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -4579,8 +4633,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -4591,15 +4644,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -4608,7 +4661,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -4617,7 +4670,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -4626,8 +4679,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
-# program that could not perform the check.
+# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
 
 is_certificate() {
   local file="$1"
@@ -4635,7 +4687,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Runs openssl and prints its output. An invalid or missing certificate or key is not a failure: its error is printed.
+# Runs openssl and prints its output. For a bad or missing certificate or key, prints openssl's error and succeeds.
 get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
@@ -4646,7 +4698,7 @@ has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-# Discards sha256sum's list of file names, because the caller could mistake a word in a name for an error message.
+# Runs sha256sum --check in a directory. Hides the file names, because a word in a name could look like an error.
 verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
@@ -4655,8 +4707,8 @@ verify_directory_checksums() (
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -4673,6 +4725,7 @@ get_modification_time() { describe_file %Ts "$1"; }
 # Prints the KiB that are available in the file system of a path.
 get_free_space() { measure_file_system %a "$1"; }
 
+# Prints a block count of a path's file system, converted to KiB. The count is chosen by a `stat -f` format.
 measure_file_system() {
   local field="$1" path="$2"
   local answer
@@ -4683,9 +4736,9 @@ measure_file_system() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already started it. The process
-# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
-# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
+# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
+# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -4698,8 +4751,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
-# working directory in /proc, which disappears as soon as it exits.
+# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
+# at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -4708,8 +4761,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
-# prompting process, so that the script releases its lock.
+# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
+# process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -4728,6 +4781,7 @@ print_still_working_notices() {
   done
 }
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -4745,7 +4799,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -4769,8 +4823,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -4795,20 +4849,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -4817,9 +4872,9 @@ is_name_unknown() {
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
-# Exits unless name lookups are fast with this machine's resolver settings. The resolver waits 5 s for a dead name
-# server, and the Control Plane times out after the same 5 s, so it could not start. Only the second lookup is timed,
-# because the first lets a DNS cache or stub resolver notice the dead server.
+# Exits unless name lookups are fast with this machine's resolver settings. A dead name server delays a lookup by 5 s,
+# which makes the Control Plane time out as it starts. Only the second lookup is timed, because the first lets a DNS
+# cache or stub resolver notice the dead server.
 require_quick_name_lookup() {
   local address="$1"
   local status=0 timed_out=124
@@ -4843,6 +4898,7 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
+# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
 has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
@@ -4854,8 +4910,8 @@ has_interface_with_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
-# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
+# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -4890,8 +4946,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4909,8 +4965,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4925,7 +4981,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -4939,8 +4995,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -4951,10 +5007,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4989,6 +5044,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -5015,7 +5071,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+# Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -5028,11 +5084,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -5041,14 +5099,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -5067,6 +5125,7 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
@@ -5081,8 +5140,8 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
-# prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
+# Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
+# the option was given, or if recover.sh cannot prompt. The caller then reports the problem as an error.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -5091,15 +5150,14 @@ exit_to_prompt_for_option() {
   exit 78
 }
 
-# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
-# advice.
+# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -5117,10 +5175,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
-# termination of another as a failure.
+# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
+# another's termination as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -5162,8 +5220,8 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -5171,7 +5229,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -5182,14 +5240,14 @@ is_answer_no() {
   is_one_of "${typed,,}" n no
 }
 
-# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
-# nothing if the operator types no.
+# Prompts for a secret without echoing it, and prints the secret. The secret is the first pasted line that contains the
+# second argument, such as SWMTKN-. Prints nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
+    # A paste may have extra lines, such as a key file's comments or the text before a join command. Skip them quietly.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
@@ -5198,8 +5256,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -5223,14 +5281,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -5242,7 +5300,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -5258,8 +5316,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -5268,10 +5326,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -5283,7 +5340,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5292,15 +5349,15 @@ with_timeout() {
   return "${status}"
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -5319,14 +5376,14 @@ poll_until() {
   done
 }
 
-# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
-# error that tells the operator what to do if waiting longer does not help.
+# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
+# the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -5339,7 +5396,7 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Prints the uptime at which a wait of that many seconds ends.
+# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
 get_deadline() {
   local seconds="$1"
   local now
@@ -5383,8 +5440,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -5402,6 +5459,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -5450,7 +5508,8 @@ require_etcd_tools() {
   done
 }
 
-# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
+# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
+# that command prints no version, the check passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -5466,7 +5525,7 @@ get_tool_version() {
   if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
 }
 
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
@@ -5475,6 +5534,7 @@ require_base_tools() {
   fi
 }
 
+# Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits unless GNU tar 1.29 or later is installed.
@@ -5541,7 +5601,7 @@ begin_run() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
-  find_terminal_relay
+  find_sudo_process
   start_heartbeat
   SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
@@ -5577,13 +5637,14 @@ report_failed_command() {
   report_failed_read "${status}" "${line}"
 }
 
+# Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
 report_interrupt() {
   local status="$1"
   advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
-# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+# Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
 clean_up() {
   local status="$1"
   local hook
@@ -5602,8 +5663,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
-# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
+# killed, a tool that it left running still keeps a new run from starting.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")

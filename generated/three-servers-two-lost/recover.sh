@@ -2,16 +2,17 @@
 # recover.sh: run this host's part of the recovery
 #
 # Cluster acme. Run as root on any host, starting with host-1, the recovery host.
-# It dry-runs this host's next script, shows the effects, applies it once you confirm, and says where to continue.
-# Before each kind of work, such as promotion or row repair, it names the part of the review that covers that work.
-# Its only direct change, which it logs, is to save your decisions about lost hosts (etcdctl put plan-recovery/incident).
+# It dry-runs this host's next script, shows the effects, applies that script once you confirm, and says where to
+# continue.
+# Before each kind of work, such as promotion or row repair, it names the part of the review documents to read.
+# Its only direct change is to save your decisions about lost hosts (etcdctl put plan-recovery/incident), which it logs.
 # It runs in strict mode (set -euo pipefail, at the end of this file).
 #
 # On a terminal it needs no options: it asks which hosts are off, what will happen to them, and for a backup and its key.
 #
-# Situations, without those questions:
+# Situations, each with a command that skips those questions:
 #   quorum is lost, and a server has its data   bash recover.sh --fenced HOST,HOST
-#   and the others all stopped at that moment   bash recover.sh --fenced HOST,HOST --no-partition
+#   the same, and all lost hosts died at once   bash recover.sh --fenced HOST,HOST --no-partition
 #   somebody has to approve the plan first      bash recover.sh --save-plan FILE
 #   no server has usable data                   bash recover.sh --from FILE
 #   a host has lost its disk for good           bash recover.sh --replace HOST
@@ -39,32 +40,32 @@
 #   --save-plan FILE   save the restore plan instead of applying it, so that it can be approved
 #   --plan FILE   apply exactly this restore plan, which has to be less than an hour old
 #
-# Replacing hosts, also if the cluster has kept its quorum:
+# Replacing hosts, even if the cluster has kept its quorum:
 #   --replace HOST,HOST   on the recovery host: remove hosts whose disks are lost for good, for new machines to take their names. This cannot be undone
 #   --retire HOST,HOST   like --replace, for hosts that no machine will replace
 #   --return HOST,HOST   on the recovery host: withdraw an earlier replace or retire of hosts that have not been removed yet
-#   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
+#   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers that are intact except for their etcd data
 #   --join HOST,HOST   on the recovery host: join client hosts that have set their old credentials aside
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #
 # New addresses:
 #   --host HOST   which host this is, if it has moved or several run on this machine
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #
 # Databases:
 #   --remove-running HOST,HOST   drop the instances of these lost hosts even though their old machines are running
 #   --approve ID,ID   approve these choices of a repair plan
 #   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
-#   --no-repair   compare rows and report, but change none
-#   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
+#   --no-repair   compare rows and report the differences, but change no rows
+#   --compare-for N   stop comparing a database after this many seconds (default: 600); the next run continues the comparison
 #   --accept-divergence DB,DB   remove the lost nodes of these databases without first repairing the rows of the surviving nodes
-#   --rebuild DB=NODE,...   dump this node to a file, drop it, and copy it again from the most complete one
+#   --rebuild DB=NODE,...   dump this node to a file, drop it, and copy it again from the most complete node
 #   --data-lost DB,DB   the data of these databases on the recovery host is lost: drop those instances, and copy them again
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --cancel-task DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
-#   --connect-as USER   the database user for supporting services that have none
+#   --connect-as USER   the database user for any supporting service whose spec names no user
 #   --parallel N   update this many databases at a time, instead of 4
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
 #   --skip-verification DB,DB   list these databases as NOT VERIFIED, without querying their instances; their closed nodes stay closed
@@ -75,8 +76,11 @@
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
-# Exit status: 0 nothing is left to do here, 3 changes are pending, or a database needs a repair or is at risk,
-# 64 usage error, otherwise that of the failed script.
+# Exit status:
+#   0      nothing is left to do on this host
+#   3      changes are pending, or a database needs a repair or is at risk
+#   64     usage error
+#   other  the exit status of the script that has failed
 #
 # Contents. Search for a heading to go there.
 #   ---- main         the loop that observes, decides and acts. Start here
@@ -90,7 +94,7 @@
 #   ---- set-up       how a new server gets its backups and monitoring
 #   ---- report       the summary, and where to continue
 #   ---- status       the output of --status
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Helpers      messages, options, waits and files, which all scripts share
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -244,13 +248,13 @@ main() {
   load_local_etcd_login
   REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --accept --promote --rebuild)
   observe_cluster
-  if may_be_starting && wait_for_local_control_plane; then observe_cluster; fi
+  if may_control_plane_be_starting && wait_for_local_control_plane; then observe_cluster; fi
   load_saved_host_decisions
   if is_status_only; then PLAN_GUIDED='status'; elif is_interactive; then ask_about_incident; fi
   cache_piped_private_key
   require_valid_host_options
   update_lost_host_decisions
-  save_withdrawn_decisions
+  delete_withdrawn_host_decisions
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   observe_this_host
@@ -258,7 +262,7 @@ main() {
   report_old_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_partition_options
-  # Promotions wait for phase 4 if that has to force a new Swarm cluster, or if a saved restore plan is being applied.
+  # Promote now, unless phase 4 has to come first: to force a new Swarm cluster, or as part of a saved restore plan.
   if [[ "${NEEDS_FORCE_NEW_CLUSTER}" == 'no' && -z "${OPTIONS[--plan]:-}" ]]; then run_pending_promotions; fi
   while true; do
     decide
@@ -267,8 +271,8 @@ main() {
   done
 }
 
-# Chooses the recovery host, and fills SCRIPTS with the scripts of a recovery on that host, in order. A row is SCRIPT
-# ROLE HOST TARGET WHEN FLAG..., where HOST is where the script runs, and TARGET is the host that it acts on.
+# Chooses the recovery host, and fills SCRIPTS with the recovery's scripts, in order. Each entry has the form "SCRIPT
+# ROLE HOST TARGET WHEN FLAG...". ROLE is the kind of script, HOST is where it runs, and TARGET is the host it acts on.
 choose_scripts() {
   local found='' step role target when path place flags host
   select_recovery_host "${found}"
@@ -322,9 +326,9 @@ can_reattach() {
   [[ -n "${row}" ]] && ! is_removal_requested "${host}"
 }
 
-# Opens a temporary file as descriptor 8. The scripts that recover.sh starts append their results there, so that it can
-# print one summary at the end. Descriptor 7 is a second temporary file, for the restore plan. Both files are unlinked
-# at once, so nothing is left behind.
+# Opens two temporary files, and unlinks them at once so that nothing is left behind. Descriptor 8 is the summary file:
+# each script appends its results there, and recover.sh prints one summary at the end. Descriptor 7 is for the restore
+# plan.
 open_summary_file() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
@@ -347,19 +351,19 @@ cache_piped_private_key() {
 
 # ---- decide: these functions only read variables, so the same observations always lead to the same action.
 
-# This table decides the next step, both for a real run and for --status. Each row names a function in its OBSERVATION
-# column. The rows are tried from the top, and the first row whose function succeeds is chosen. The stages are in the
-# same order as the list of scripts, SCRIPTS. All replacement hosts join before the operator returns to the recovery
-# host, so that each database is updated only once. The next step is one of:
-#   run ROLE...   run this host's next script with one of these roles, if the observation is true of its target host
-#   hand-over     send the operator to another host, for the row of SCRIPTS that the observation has stored in ROW
+# This table decides the next step, both for a real run and for --status. The OBSERVATION column names a function. The
+# first row whose function succeeds is chosen. The stages follow the order of SCRIPTS, the list of the recovery's
+# scripts. All replacement hosts join before the operator returns to the recovery host, so that each database is updated
+# only once. A script's role is its kind, such as `join`. The next step is one of:
+#   run ROLE...   run this host's next script with one of these roles, if the function succeeds for its target host
+#   hand-over     send the operator to another host, to run the script that the function has stored in ROW
 #   set-up        reinstall this server's backup and monitoring timers, and continue the run
-#   any other     end the run: see `act`
+#   any other     end the run: see the function `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                     NEXT STEP
   outage     find_old_cluster_host           hand-over
   outage     is_waiting_for_voters           wait
-  outage     has_no_recovery_to_report       idle
+  outage     is_status_of_healthy_cluster       idle
   outage     find_removal_of_this_host       hand-over
   quorum     needs_quorum_restore            run prepare restore rewrite start
   return     is_returning_with_disk          run reattach client-restart
@@ -375,19 +379,19 @@ readonly TRANSITIONS='
   verify     can_set_up_recovery_host        set-up
   end        is_cluster_unreadable           inconclusive
   end        find_pending_script_elsewhere   hand-over
-  end        needs_primary                   no-primary
+  end        must_operator_choose_primary                   no-primary
   end        find_pending_verification       hand-over
   end        is_re_add_postponed             postponed
   end        find_host_to_replace            hand-over
-  end        find_recovery_host              hand-over
+  end        find_script_on_recovery_host              hand-over
   end        has_database_filter             other-databases
   end        has_unrestored_databases        unrestored
-  end        is_set_up_left_here             not-set-up
+  end        is_this_host_missing_timers             not-set-up
   end        find_server_to_set_up           hand-over
   end        true                            finished'
 
-# Chooses the next step from the TRANSITIONS table. Sets ACTION to that step, and ROW to the entry in SCRIPTS for the
-# script that the step concerns. This run has already run or skipped the scripts before index POSITION.
+# Chooses the next step from the TRANSITIONS table. Sets ACTION to that step, and ROW to its script's entry in SCRIPTS.
+# The entries before index POSITION are the scripts that this run has already run or skipped.
 decide() {
   local stage observation next_step roles
   ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
@@ -404,9 +408,8 @@ decide() {
   if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then record_unreplaced_hosts; fi
 }
 
-# Succeeds if the chosen next step is only a guess. That is the case if the step waits for another host or sends the
-# operator there, but the operator's saved decisions could not be read from etcd. Those decisions might say that the
-# host is destroyed.
+# Succeeds if the chosen next step relies on another host that might be destroyed. This happens when etcd cannot be
+# read, because etcd has the operator's decisions about which hosts to replace or retire.
 is_next_step_uncertain() {
   local host
   read -r _ _ host _ <<<"${ROW}"
@@ -414,9 +417,9 @@ is_next_step_uncertain() {
     && ! is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" && ! is_listed "${host:-none}" "${OLD_CLUSTER_HOSTS}"
 }
 
-# Succeeds if another server is still running the old etcd cluster, and sets ROW to the script that brings that server
-# into the restored cluster. This has priority, because every write to the old cluster will be lost. If this host is
-# itself in the old cluster, the function fails, so that this host runs its own script first.
+# Succeeds if another server is still running the old etcd cluster. Sets ROW to the script that brings that server into
+# the restored cluster. That script has priority, because every write to the old cluster will be lost. Fails if this
+# host is in the old cluster too, so that this host runs its own script first.
 find_old_cluster_host() {
   local host="${OLD_CLUSTER_HOSTS%% *}" role='reattach'
   [[ -n "${host}" && -z "${REQUESTS}" ]] && ! is_listed "${HOST}" "${OLD_CLUSTER_HOSTS}" || return
@@ -425,10 +428,10 @@ find_old_cluster_host() {
   [[ -n "${ROW}" ]]
 }
 
-# Looks for the next script that has one of these roles, and for whose target host the `observation` function succeeds.
-# If the script belongs to this host, sets ACTION to `run`, or to `skip` if the script is known to be done. If the
-# script still has to run on another host, stores it in ELSEWHERE, and keeps searching unless this host has to wait for
-# it.
+# Finds the next script to run, among the scripts in SCRIPTS that have one of the given roles. The argument
+# `observation` names a function, which must succeed for the script's target host.
+#   A script on this host: sets ACTION to `run`, or to `skip` if the script is known to be done.
+#   A pending script on another host: stores it in ELSEWHERE. The search goes on, unless this host must wait for it.
 select_script() {
   local observation="$1" roles="$2"
   local index row role host subject when
@@ -447,7 +450,7 @@ select_script() {
       return
     elif ! is_script_pending "${role}" "${subject}"; then
       continue
-    elif is_reattach_skipped "${row}" || [[ "${role} ${subject}" == "remove ${HOST}" ]]; then
+    elif is_reattach_skipped_by_promote "${row}" || [[ "${role} ${subject}" == "remove ${HOST}" ]]; then
       ELSEWHERE="${row}" MUST_HAND_OVER='yes'
     else
       ELSEWHERE="${ELSEWHERE:-${row}}"
@@ -456,17 +459,17 @@ select_script() {
   done
 }
 
-# Succeeds if the state of the cluster shows that a script still has work to do. Every host can observe that state, so
-# this function is used for scripts on other hosts. A script on this host gets a dry run instead.
+# Succeeds if a script still has work to do, judging by the state of the cluster. This is for scripts on other hosts,
+# which cannot be dry-run from here.
 is_script_pending() {
   local role="$1" host="${2:-}"
   case "${role}" in
-    prepare | restore | rewrite | start) true ;; # see needs_quorum_restore
+    prepare | restore | rewrite | start) true ;; # needs_quorum_restore has already decided this
     remove)
       ! is_removed "${host}" \
         && { is_destroyed "${host}" || is_replacement_machine "${host}" || ! is_back_in_cluster "${host}"; }
       ;;
-    client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back_in_cluster "${host}" ;; # clients are down until started
+    client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back_in_cluster "${host}" ;; # client hosts are down until started
     client-clear) ! is_back_in_cluster "${host}" && ! is_listed "${host}" "${CLIENTS_WITHOUT_OLD_DATA}" ;;
     re-add) [[ "${LACKS_INSTANCES}" == 'yes' ]] ;;
     clients) ! is_cluster_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
@@ -475,19 +478,19 @@ is_script_pending() {
   esac
 }
 
-# Succeeds if a script on another host must be considered although this run has already passed it in the list of
-# scripts. Hosts return in any order, so a host whose script comes earlier in the list may still be missing.
+# Succeeds if another host's script may still be pending, although this run is already past it in SCRIPTS. Hosts return
+# in any order, so a host that comes earlier in that list may still be missing.
 may_revisit_earlier_script() {
   local role="$1" host="$2"
   if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
   is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}"
 }
 
-# Succeeds if this host must wait for a script that has to run on another host, instead of going on to its own later
-# scripts.
-# Every host waits while the API is down, and once this run has applied a script. Otherwise, a host other than the
-# recovery host may go ahead as soon as quorum is back. The recovery host goes ahead in only two cases: an option
-# requests specific work, or it runs with --yes and the other host is not expected to return with its disk.
+# Succeeds if this host must wait for another host's pending script before it runs its own later scripts.
+#   Every host waits if the API is down, or if this run has already applied a script.
+#   Every host waits for phases 1 to 4 while a server is not yet a voting member.
+#   The recovery host also waits for all other scripts, unless an option requests specific work.
+#   With --yes, the only such scripts that it waits for are those of hosts that return with their disks.
 must_wait_for_other_host() {
   local role="$1" host="$2"
   if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
@@ -499,17 +502,17 @@ must_wait_for_other_host() {
   fi
 }
 
-# Succeeds if a run with --yes must not start this removal script, because no option confirms the removal. Every host
-# that the operator has declared permanently lost needs that confirmation, because the first removal script drops the
-# database nodes of all such hosts.
+# Succeeds if this is a removal script that --yes alone must not start. An option must confirm the removal of every host
+# that the operator has declared permanently lost. The reason is that the first removal script drops the database nodes
+# of all those hosts.
 lacks_removal_confirmation() {
   local role="$1" host="$2"
   [[ "${role}" == 'remove' ]] && is_unattended || return
   has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_destroyed "${host}" && ! is_removal_confirmed "${host}"; }
 }
 
-# Succeeds if the operator has declared some host permanently lost, but neither an option of this run nor the inventory
-# asks for its removal. The hosts in the argument are ignored.
+# Succeeds if a host's removal still needs confirmation. The operator has declared that host permanently lost, but no
+# option of this run asks to remove it, and neither does the inventory. The hosts in the argument are ignored.
 has_unconfirmed_removal() {
   local excepted="${1:-}"
   local host
@@ -544,9 +547,11 @@ find_removal_of_this_host() {
 # Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery with this bundle.
 is_healthy_without_recovery() { is_etcd_without_recovery && ! lacks_voter; }
 
+# Succeeds if etcd could be read, and has no record of a recovery with this bundle.
 is_etcd_without_recovery() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
 
-has_no_recovery_to_report() {
+# Succeeds if --status has nothing to report, because the cluster is healthy and no recovery has been made or requested.
+is_status_of_healthy_cluster() {
   is_status_only && is_healthy_without_recovery && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]
 }
 
@@ -559,25 +564,25 @@ lacks_voter() {
   return 1
 }
 
-# Succeeds if the given entry of SCRIPTS reattaches a server that is still down, and --promote has told this run not to
-# wait for that server.
-is_reattach_skipped() {
+# Succeeds if the given entry of SCRIPTS would reattach a server that is still down, and --promote is given. That option
+# tells this run not to wait for the server.
+is_reattach_skipped_by_promote() {
   local row="$1"
   local role host
   read -r _ role host _ <<<"${row}"
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# Succeeds if phases 1 to 4, which restore quorum, may still have to run. The recovery host always checks its own
-# scripts. Any other host assumes that the phases are done if the API is up, unless it can read etcd and finds no record
-# of a recovery there.
+# Succeeds if phases 1 to 4, which restore quorum, may still have to run. Always fails with --quorum-intact. Otherwise
+# the recovery host assumes so, and lets the phases' dry runs decide. Any other host assumes so if the API is down, or
+# if etcd has no record of a recovery.
 needs_quorum_restore() {
   if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_etcd_without_recovery
 }
 
-# Succeeds if a host is expected to rejoin with its old disk. `when` is `always` if the inventory expects the host's
-# script to be needed. The operator's decisions and the state of the restored cluster override that expectation.
+# Succeeds if a host is expected to rejoin with its old disk. The argument `when` is "always" if the inventory expects
+# that. The operator's decisions and the state of the restored cluster take precedence over the inventory.
 is_returning_with_disk() {
   local host="$1" when="$2"
   if is_destroyed "${host}" || is_removed "${host}" || is_replacement_machine "${host}"; then return 1; fi
@@ -606,9 +611,10 @@ can_set_up_joined_server() { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && can_set_up
 # The recovery host gets its backup and monitoring timers last, so that its first backup does not delay the recovery.
 can_set_up_recovery_host() { [[ -z "${ELSEWHERE}" ]] && can_set_up_this_server; }
 
-can_set_up_this_server() { [[ "${IS_SET_UP_TRIED}" == 'no' ]] && is_set_up_left_here; }
+# Succeeds if this server lacks its backup and monitoring timers, and this run has not tried to install them yet.
+can_set_up_this_server() { [[ "${IS_SET_UP_TRIED}" == 'no' ]] && is_this_host_missing_timers; }
 
-is_set_up_left_here() { is_listed "${HOST}" "${SERVERS_TO_SET_UP:-}"; }
+is_this_host_missing_timers() { is_listed "${HOST}" "${SERVERS_TO_SET_UP:-}"; }
 
 # Succeeds if another server still lacks its backup and monitoring timers, and sets ROW to their install script.
 find_server_to_set_up() {
@@ -616,6 +622,8 @@ find_server_to_set_up() {
   [[ -n "${host}" ]] && ROW="before/install-timer.sh install-timer ${host} ${host}"
 }
 
+# Succeeds if the script with this role applies to a client host, given whether that host returns or joins as a new
+# host.
 is_client_pending() {
   local host="$1" when="$2" role="$3"
   case "${role}" in
@@ -634,10 +642,10 @@ find_next_unreplaced_client() {
   is_one_of "${role}" client-clear client-join
 }
 
-# Succeeds if a client host has a quarantined Postgres instance, and sets ROW to that host's promote script, because the
+# Succeeds if a client host has a quarantined Postgres instance. Sets ROW to that host's promote script, because the
 # instance's WAL can only be checked there.
-# An instance that has to stay quarantined must not block verification forever. So on a server, this succeeds only after
-# the run has changed something. On a client host, it succeeds only once that host's own instances have rejoined.
+# An instance may have to stay quarantined, and must not block verification forever. So this function fails on a server
+# until the run has changed something. It fails on a client host until that host's own instances have rejoined.
 find_quarantined_client() {
   local host
   if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_pending_script_elsewhere; then return 1; fi
@@ -651,9 +659,9 @@ find_quarantined_client() {
   return 1
 }
 
-# Succeeds if the hosts have passed verification and a server still has to be replaced. That server should join without
-# waiting for the databases: a broken database may take hours to repair, and etcd must not stay short of voting members
-# for that long.
+# Succeeds if the hosts have passed verification and a server still has to be replaced. The new server should join
+# without waiting for the databases. A broken database may take hours to repair, and etcd must not stay short of voting
+# members for that long.
 find_unreplaced_server() {
   local role
   [[ "${INCIDENT}" != open* ]] && find_host_to_replace || return
@@ -661,14 +669,14 @@ find_unreplaced_server() {
   [[ "${role}" == 'join' ]]
 }
 
-# Makes --status point to a server that still has to be replaced, if the last verification passed the hosts but not the
-# databases. A real run first tries the databases again, and points to that server only if they still fail.
+# For --status only: succeeds if a server still has to be replaced, and the hosts have passed verification but the
+# databases have not. A real run instead retries the databases first, and names that server only if they still fail.
 find_missing_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_unreplaced_server; }
 
 needs_instances_re_added() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
-# Succeeds unless a database node is held without a primary. Verification takes minutes and restarts the servers, and
-# could only report that node as broken, so the operator's decision about the node comes first. Databases in
+# Succeeds if no database node is on hold without a primary. Verification should wait until the operator has decided
+# about such a node. It would take minutes, restart the servers, and only report the node as broken. Databases in
 # --skip-verification are ignored.
 has_every_primary() {
   local scope
@@ -678,22 +686,26 @@ has_every_primary() {
 }
 
 # Succeeds if a database node's promotion is on hold, and no script is left that might give the node a primary.
-needs_primary() { [[ -n "${HELD_SCOPES}" && -z "${ELSEWHERE}${POSTPONED}" ]]; }
+must_operator_choose_primary() { [[ -n "${HELD_SCOPES}" && -z "${ELSEWHERE}${POSTPONED}" ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
 
+# Succeeds if another host has a pending script, and sets ROW to it. Ignores the final steps: re-add, verify and
+# clients.
 find_pending_script_elsewhere() {
   local role
   read -r _ role _ <<<"${ELSEWHERE}"
   ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
-# Succeeds if the recovery has not been verified yet, so that the operator is sent to the recovery host. After a host
-# has been removed, the remaining cluster is verified before the operator is asked for a replacement machine.
-find_pending_verification() { [[ "${INCIDENT}" == open* ]] && find_recovery_host; }
+# Succeeds if the recovery has not been verified yet, and sets ROW to the recovery host's pending script. After a host
+# is removed, this verification comes before the operator is asked for a replacement machine.
+find_pending_verification() { [[ "${INCIDENT}" == open* ]] && find_script_on_recovery_host; }
 
+# Succeeds if the re-add script has refused in this run, so that some database instances are still missing.
 is_re_add_postponed() { [[ -n "${POSTPONED}" ]]; }
 
+# Succeeds if a removed host still needs a new machine, and sets ROW to the next script for that machine.
 find_host_to_replace() {
   local hosts host role='client-clear'
   hosts=$(list_unreplaced_hosts) || abort
@@ -703,9 +715,9 @@ find_host_to_replace() {
   ROW=$(find_script_row "${host}" join "${role}") || abort
 }
 
-# Succeeds if a script is still pending on another host, and sets ROW to it. At this point in the table, only scripts of
-# the recovery host can be left.
-find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
+# Succeeds if a script is still pending on another host, and sets ROW to that script. The other host is always the
+# recovery host, because earlier rows of TRANSITIONS have handled all other hosts.
+find_script_on_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
 
 has_database_filter() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
@@ -736,7 +748,7 @@ list_unreplaced_hosts() {
   done
 }
 
-# Prints the entry in SCRIPTS for the script that has one of these roles and acts on the given host, or nothing.
+# Prints the entries in SCRIPTS that act on the given host and have one of the given roles. Prints nothing if none does.
 find_script_row() {
   local host="$1" roles=("${@:2}")
   local row role subject
@@ -769,9 +781,9 @@ is_back_in_cluster() {
 
 is_host_up() { is_back_in_cluster "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }
 
-# Succeeds if the operator has declared a host permanently lost, by deciding to replace or retire it. The decision no
-# longer counts once the host comes back, unless an option of this run requests the removal. In that case the removal
-# script runs, and explains why it refuses.
+# Succeeds if the operator has declared a host permanently lost, by deciding to replace or retire it. A host that has
+# come back no longer counts as lost. The exception is a host that --replace or --retire names in this run: its removal
+# script then runs, and explains why it refuses.
 is_destroyed() {
   local host="$1"
   [[ -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]] \
@@ -800,6 +812,7 @@ is_replacement_machine() {
 
 # ---- run: these functions run the scripts.
 
+# Carries out ACTION, the next step that the function `decide` has chosen. Most actions end the run.
 act() {
   case "${ACTION}" in
     run) run_script_row "${ROW}" ;;
@@ -830,8 +843,8 @@ act() {
   esac
 }
 
-# Ends the run because a database node's promotion is on hold. The promote script has printed the commands that can give
-# it a primary.
+# Ends the run because a database node's promotion is on hold. The promote script has already printed the commands that
+# can give the node a primary.
 finish_without_primary() {
   local scope script='databases/promote.sh'
   for scope in ${HELD_SCOPES}; do
@@ -842,6 +855,7 @@ finish_without_primary() {
   finish 3 here "Next: give ${HELD_SCOPES// /, } a primary, as the warning above says. See no-primary.md" "${script}"
 }
 
+# Runs the script in one entry of SCRIPTS, and then any promotions that the script has made possible.
 run_script_row() {
   local row="$1"
   local script role flags
@@ -852,20 +866,20 @@ run_script_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  # The API may only have been too busy to answer, so ask it again.
+  # If the API did not answer earlier, it may just have been busy, so ask it again.
   if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
-  # Run the promote script again if its result may now differ. Phase 4 and the reattach script start the promote script
-  # themselves, but without the operator's decisions from this run. And client hosts that have just started may have
-  # brought back an instance that a node without a primary is waiting for.
+  # Run the promote script again if its result may now differ. There are two such cases:
+  #   Phase 4 or the reattach script has run the promote script, but without the operator's decisions from this run.
+  #   Client hosts have just started, and may have brought back an instance that a held node is waiting for.
   if [[ "${role}" == 'clients' ]] || [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
     || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${LOST_HOST_ACTION_OF[*]}" ]]; then
     run_pending_promotions
   fi
 }
 
-# Runs the promote script if a database node is held (blocked from promoting an instance), or if an instance on this
-# host is waiting to rejoin or has been dropped.
+# Runs the promote script if it has work: a database node's promotion is on hold, or an instance on this host is waiting
+# to rejoin or has been dropped.
 run_pending_promotions() {
   local work
   # Warn if etcdctl is missing on a client host. This may be the only step there that needs etcdctl, so no other script
@@ -883,17 +897,20 @@ run_pending_promotions() {
 run_re_add_script() {
   local script="$1" flags="$2"
   run_script "${script}" re-add "${flags}"
-  # When the re-add script deletes databases, it stops after the deletion, so that its next dry run can show how those
-  # databases will be restored. Run the script a second time now.
+  # Run the re-add script a second time after it has deleted databases. It stops after a deletion, so that its next dry
+  # run can show how those databases will be restored.
   if [[ -z "${POSTPONED}" && -n "${OPTIONS['--delete-database']:-}${OPTIONS['--restore-database']:-}" ]]; then
     run_script "${script}" re-add "${flags}"
   fi
 }
 
+# Dry-runs a script, asks the operator to confirm its effects, and applies it. A confirmed script needs no dry run.
 run_script() {
   local script="$1" role="$2" flags="$3"
   local log_before log_after status=0
-  if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
+  if [[ ! -f "${script}" ]]; then
+    die 78 "${script} is missing" "copy the reviewed bundle again, from ${CLUSTER}-all.tar.gz or this host's own archive"
+  fi
   if [[ -n "${OPTIONS[--plan]:-}${OPTIONS['--save-plan']:-}" ]] && ! is_restore_phase "${role}"; then
     finish 3 here "A restore plan covers only phases 1 to 4. Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"
   elif [[ -n "${OPTIONS[--plan]:-}" && "${role} ${NEEDS_FORCE_NEW_CLUSTER}" == 'start yes' ]]; then
@@ -950,9 +967,8 @@ start_script() {
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
 
-# Prints the options to pass to a script, one word per line. A database has to drop all of its lost hosts in one update.
-# So --also and --retire include the hosts from the operator's saved decisions, and not just those that this run was
-# given.
+# Prints the options to pass to a script, one word per line. --also and --retire include the lost hosts that earlier
+# runs have saved, because a database has to drop all of its lost hosts in one update.
 list_passed_options() {
   local script="$1" mode="$2"
   local flag hosts
@@ -984,6 +1000,7 @@ list_moves_for_script() {
   done | paste -sd ,
 }
 
+# Notes where the summary file ends now, so that read_summary returns only the entries of the next script.
 remember_summary_position() { SUMMARY_START=$(wc -l </dev/fd/8); }
 
 # Prints the entries of one kind, such as "Effect", that the most recent script has added to the summary file.
@@ -992,9 +1009,9 @@ read_summary() {
   sed -n "$((SUMMARY_START + 1)),\$s/^${kind}: //p" /dev/fd/8
 }
 
-# Succeeds if a script's failure should not stop the recovery. That is the case if the promote script has to leave a
-# node without a primary, because a later step may bring back the instance that the node is waiting for. It is also the
-# case if a new server's timers cannot be installed: see set_up_this_server.
+# Succeeds if the recovery should continue although a script has failed. There are two such cases:
+#   The promote script has left a node without a primary. A later step may bring back the missing instance.
+#   A new server's timers could not be installed. See set_up_this_server.
 is_failure_tolerated() {
   local role="$1" status="$2"
   if has_requested_flag --confirm; then return 1; fi
@@ -1007,9 +1024,9 @@ get_log_size() {
   if [[ -e "${log}" ]]; then get_file_size "${log}"; else echo none; fi
 }
 
-# Handles a script that has failed: retries it once the operator has supplied a missing input, or ends the run with
-# advice. The exception is a refusal by the re-add script, which typically needs applications to pause their writes. The
-# run then continues, so that the verify script runs and backups resume.
+# Handles a failed script. If the script lacks an input, asks the operator for it and retries. Otherwise ends the run
+# with advice. The exception is a refusal by the re-add script, which typically needs applications to pause their
+# writes. The run then continues, so that the verify script runs and backups resume.
 handle_script_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
   local unread
@@ -1043,12 +1060,12 @@ handle_script_failure() {
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
-# Sends the operator to a server that is still down, if the promote script has left a node without a primary despite
-# --promote. A node with no reachable instance cannot get a primary until one of its hosts is back.
+# Sends the operator to a server that is still down. Called when a node still has no primary despite --promote. If none
+# of the node's instances is reachable, one of its hosts has to come back first.
 refer_to_host_of_held_node() {
   ACTION='skip'
   while [[ "${ACTION}" == 'skip' ]]; do decide; done
-  if [[ "${ACTION}" == 'hand-over' ]] && is_reattach_skipped "${ROW}"; then continue_on_other_host "${ROW}" 75; fi
+  if [[ "${ACTION}" == 'hand-over' ]] && is_reattach_skipped_by_promote "${ROW}"; then continue_on_other_host "${ROW}" 75; fi
 }
 
 # Sends the operator to a server that still has to be replaced, if there is one. Called after updating or verifying the
@@ -1071,7 +1088,7 @@ resume_earlier_recovery() {
   info 'The restored cluster has quorum again, so the earlier recovery continues'
   load_saved_host_decisions
   update_lost_host_decisions
-  save_withdrawn_decisions
+  delete_withdrawn_host_decisions
 }
 
 # ---- confirm: these functions show what a script would do, and ask whether to apply it.
@@ -1088,13 +1105,13 @@ is_confirmed() {
 # the operator declines.
 confirm_script() {
   local script="$1" role="$2"
-  if is_status_only; then finish_with_local_next_step "${script}"; fi
+  if is_status_only; then finish_with_next_step_here "${script}"; fi
   if [[ -n "${OPTIONS['--save-plan']:-}" && "${IS_PLAN_SHOWN}" == 'yes' ]]; then finish_with_saved_plan; fi
   if [[ -n "${OPTIONS['--save-plan']:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}, run: bash recover.sh" "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  # Ask about a removal or a promotion only if it has effects that the operator has not confirmed yet. Each lost host
-  # has its own removal script, but the prompt of the first script has already named all lost hosts. The promote script
-  # reports no effect if it only cleans up after a promotion on another host.
+  # Do not ask about a removal or a promotion that has no new effects. Each lost host has its own removal script, but
+  # the first script's prompt has already named all lost hosts. The promote script has no effects if it only cleans up
+  # after a promotion on another host.
   if ! is_one_of "${role}" remove promote || has_unconfirmed_effects "${role}"; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_effects false
@@ -1115,6 +1132,7 @@ is_safe_without_prompt() {
     && { is_one_of "${role}" clients install-timer || [[ "${role} ${kinds}" == 'verify verified' ]]; }
 }
 
+# Succeeds if the script's dry run has reported an effect that the operator still has to confirm.
 has_unconfirmed_effects() {
   local role="$1"
   local effects effect
@@ -1139,7 +1157,7 @@ show_effects() {
 } >&3
 
 # Returns if the operator confirms the script, and exits otherwise. To confirm a removal, the operator has to type the
-# names of the hosts, in any order, so that a `yes` typed out of habit cannot drop a database node.
+# names of the hosts, in any order. That way, a `yes` typed out of habit cannot drop a database node.
 ask_to_apply() {
   local script="$1" role="$2"
   local hosts question typed
@@ -1211,9 +1229,9 @@ require_valid_plan_options() {
   fi
 }
 
-# Prints the option that tells phase 1 where its restore plan is, one word per line. The dry run saves a new plan to
-# descriptor 7 for the operator to confirm, and --apply reads that same plan back. An unattended run has no dry run and
-# gets neither option, so phase 1 makes a plan and applies it at once.
+# Prints the option that tells phase 1 where its restore plan is, one word per line. The dry run gets --save-plan, and
+# writes the plan to file descriptor 7 for the operator to confirm. The run with --apply gets --plan, and reads the same
+# plan back. With --yes there is no dry run and no option, so phase 1 makes a plan and applies it at once.
 list_plan_options() {
   local mode="$1"
   if [[ -n "${OPTIONS[--plan]:-}" ]]; then
@@ -1232,7 +1250,7 @@ present_restore_plan() {
   if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then ask_about_fencing; fi
   if [[ -z "${OPTIONS[--plan]:-}" ]] && is_interactive && is_true .asksAboutPartition "${plan}"; then
     ask_about_partition
-    add_answer_to_plan
+    add_partition_answer_to_plan
   fi
   effects=$(list_restore_effects "${plan}" | sed 's/^/Effect: /')
   irreversible=$(describe_irreversible_restore_effects "${plan}")
@@ -1242,7 +1260,7 @@ present_restore_plan() {
 }
 
 # Updates the restore plan with the operator's answer about a network partition, without observing the cluster again.
-add_answer_to_plan() {
+add_partition_answer_to_plan() {
   local flag='--hold-promotions' plan
   if [[ -n "${OPTIONS['--no-partition']:-}" ]]; then flag='--no-partition'; fi
   plan=$(jq --arg flag "${flag}" '.facts | .options[$flag] = "yes"' /dev/fd/7 | derive_restore_plan)
@@ -1265,8 +1283,8 @@ finish_with_saved_plan() {
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
-# Sets FINISHED_PHASES to the roles of the phases that have finished, if the restored cluster is up. They need no dry
-# run.
+# Sets FINISHED_PHASES to the names of the finished phases, so that their dry runs can be skipped. The list stays empty
+# unless the restored cluster is up.
 # Sets --quorum-intact if a host is being replaced in a cluster that has kept its quorum.
 # Sets NEEDS_FORCE_NEW_CLUSTER if the Swarm has lost its leader since phase 4.
 observe_this_host() {
@@ -1287,9 +1305,9 @@ observe_this_host() {
   fi
 }
 
-# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. The cluster
-# then looks the same as after a server has returned with its old disk. Only a marker file that the join script writes
-# distinguishes the two cases.
+# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. From the
+# cluster's state, the machine looks like a server that has returned with its old disk. So this function checks for the
+# join script's marker file.
 observe_unfinished_join() {
   local RUN_DIR
   IS_JOIN_UNFINISHED='no'
@@ -1343,7 +1361,7 @@ load_local_etcd_login() {
 #   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery with this bundle
 #   INCIDENT           how far that recovery has come, as saved in etcd: see get_recovery_status_from_etcd
 #   RECORDS            the recovery's keys in etcd (see read_etcd_database_state); empty on a host that cannot log in
-#   IS_ETCD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
+#   IS_ETCD_UNREAD     yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
   local summary recovery_id incident set_up
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
@@ -1385,7 +1403,7 @@ is_api_down() {
 
 # Succeeds if this host's Control Plane may still be starting: the cluster does not answer, or this host is a voting
 # member whose own API is not listening yet.
-may_be_starting() {
+may_control_plane_be_starting() {
   ! is_cluster_up || { is_listed "${HOST}" "${JOINED_HOSTS}" && ! is_listening "${API_URL_OF["${HOST}"]}" 0.3; }
 }
 
@@ -1422,8 +1440,8 @@ list_clients_ready_to_join() {
   done
 }
 
-# Prints the lost hosts that are servers. Prints nothing if any registered server is no longer a voting member, because
-# starting the lost servers is then not enough.
+# Prints the lost servers, if starting them is all that is needed. Prints nothing if any registered server is no longer
+# a voting member, because that server needs a script to rejoin.
 list_absent_voters() {
   local lost="$1"
   local host absent=''
@@ -1435,8 +1453,8 @@ list_absent_voters() {
   echo "${absent}"
 }
 
-# Succeeds if the re-add script, which gives replaced hosts their database instances back, may have work that the
-# records in etcd do not show. Examples are instances that the recovery host itself has lost, and work that an option
+# Succeeds if the re-add script may have work that etcd has no record of. That script gives replaced hosts their
+# database instances back. Examples of such work are the recovery host's own lost instances, and anything that an option
 # requests.
 may_need_instances_re_added() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
@@ -1445,14 +1463,15 @@ may_need_instances_re_added() {
     || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
 }
 
+# Prints the work that the promote script has on this host: promotions, and dropped instances to set aside.
 list_local_pending_promotions() (
   cd -- "${DATA_DIR_OF["${HOST}"]}" || return
   list_pending_promotions "${RECORDS}"
   list_pending_instance_cleanup "${RECORDS}"
 )
 
-# Succeeds if this host was the recovery host of its latest recovery, and that recovery is being rolled back or has
-# been.
+# Succeeds if this host was the recovery host of its latest recovery, and a rollback of that recovery has begun or
+# finished.
 is_rolled_back() {
   local directory leader state
   directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
@@ -1478,14 +1497,14 @@ drop_outdated_host_decisions() {
   done
 }
 
-# Prints the saved decisions to replace or retire hosts, as far as they still apply. Ignores this run's unsaved changes.
+# Prints the saved decisions to replace or retire hosts that are still missing. Ignores this run's unsaved changes.
 get_saved_host_decisions() (
   load_lost_host_decisions "${INCIDENT}"
   drop_outdated_host_decisions || return
   format_lost_host_decisions
 )
 
-# Prints the decisions to replace or retire hosts that still apply, including this run's unsaved changes.
+# Prints the decisions to replace or retire hosts that are still missing, including this run's unsaved changes.
 get_current_host_decisions() (
   drop_outdated_host_decisions || return
   format_lost_host_decisions
@@ -1505,12 +1524,13 @@ update_lost_host_decisions() {
   add_lost_hosts_from_options
 }
 
-# Deletes the saved decisions about the hosts that are back, and about those that the operator expects to return after
-# all. That needs no confirmation, because waiting for a host loses nothing. It must happen before the next script runs,
-# because that script may refuse, or may rely on the old decision and promote an instance without waiting for the host.
-# This runs on every host, because a client host can return without running any script. If its decision stayed saved, it
-# would count as permanently lost again at its next reboot.
-save_withdrawn_decisions() {
+# Deletes the saved decision to replace or retire a host, if the host is back or the operator now expects it to return.
+# No confirmation is needed, because waiting for a host loses nothing.
+# This must happen before the next script runs. That script may refuse and end the run. It may also rely on the old
+# decision, and promote an instance without waiting for the host.
+# Every host calls this, because a client host can return without running any script. A leftover decision would make
+# that host count as permanently lost at its next reboot.
+delete_withdrawn_host_decisions() {
   local withdrawn host LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" LOG_NAME="recover@${HOST}"
   if is_status_only; then return 0; fi
   if [[ -n "${OPTIONS[--return]:-}" && "${IS_ETCD_UNREAD}" == 'yes' ]]; then
@@ -1528,6 +1548,7 @@ save_withdrawn_decisions() {
   fi
 }
 
+# Prints the hosts that were to be replaced or retired, but are back or are now expected to return.
 list_withdrawn_decisions() (
   local host
   load_lost_host_decisions "${INCIDENT}"
@@ -1539,7 +1560,7 @@ list_withdrawn_decisions() (
   done
 )
 
-# Prints the hosts for which the operator has made one of these decisions (replace or retire), separated by commas.
+# Prints the lost hosts whose decision is one of the arguments (`replace` or `retire`), separated by commas.
 list_hosts_by_decision() {
   local host
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
@@ -1547,8 +1568,8 @@ list_hosts_by_decision() {
   done | sort -V | paste -sd ,
 }
 
-# Prints the --retire and --replace options that confirm the removal of every host that the operator has declared
-# permanently lost, and that the cluster still lists.
+# Prints the --retire and --replace options that confirm the pending removals. They name each host that the operator has
+# declared permanently lost, unless the host has already been removed.
 get_removal_options() (
   local host decision hosts
   for host in "${!LOST_HOST_ACTION_OF[@]}"; do
@@ -1611,8 +1632,8 @@ run() {
 
 # ---- ask: these functions ask the operator for the facts that a script cannot observe.
 
-# Succeeds if the operator is to be asked what has happened to the lost hosts. The questions are skipped if nobody is at
-# the terminal, if an option or a saved plan already has the answers, or if the run only reports the status.
+# Succeeds if recover.sh should ask the operator what has happened to the lost hosts. That needs a terminal. The
+# questions are skipped for --status, and when an option or a saved restore plan already has the answers.
 will_ask_about_hosts() {
   local given
   given=$(list_given_options --fenced --replace --retire --return --reattach --join --status --plan) || abort
@@ -1644,8 +1665,8 @@ ask_about_incident() {
   if [[ -n "${lost:-}" ]]; then observe_cluster; fi # the answers may have taken minutes
 }
 
-# Filters a list of unreachable hosts on stdin. Omits each host that is up, and is unreachable only because this
-# recovery has stopped its Control Plane.
+# Reads unreachable hosts from stdin, and prints those that are really lost. A host is not lost if it is up, and this
+# recovery has merely stopped its Control Plane.
 omit_stopped_hosts() {
   local host service=''
   RUN_DIR=$(locate_recovery_directory select_current_recovery_dir)
@@ -1668,8 +1689,8 @@ list_hosts_that_are_down() {
   done
 }
 
-# Succeeds if the script that ran last has reported that it needs this command-line flag (see
-# request_prompt_for_option).
+# Succeeds if the most recent script has stopped because it needs this option. Scripts report such a need with
+# request_prompt_for_option.
 has_requested_flag() {
   local flag="$1"
   local requested
@@ -1718,23 +1739,23 @@ observe_set_up() {
   done
 }
 
-# Runs the install-timer script. The run goes on if that fails, for example because the new machine cannot log in to the
-# off-host target yet: the operator still has to learn where the recovery continues.
+# Installs this server's backup and monitoring timers. That can fail, for example if the new machine cannot log in to
+# the off-host backup target yet. The run goes on anyway, because the operator still has to learn where to continue.
 set_up_this_server() {
   local script='before/install-timer.sh'
   IS_SET_UP_TRIED='yes'
   run_script "${script}" install-timer --host
-  if is_set_up_left_here; then
-    info "Correct that, then run bash recover.sh on ${HOST} again. To do without its timers instead: bash ${PWD@Q}/${script} --host ${HOST} --apply --remove"
+  if is_this_host_missing_timers; then
+    info "Correct the problem above, then run bash recover.sh on ${HOST} again. To do without its timers instead: bash ${PWD@Q}/${script} --host ${HOST} --apply --remove"
   else
     COMPLETED_STEPS+=("set up its backups and monitoring")
     add_to_summary "Reminder: to rehearse a recovery from the new backup now, and not within a week, run on ${HOST}: bash set-up.sh --apply"
   fi
 }
 
-# Reminds the operator to set up backups on a replacement machine. If etcd has no record of timers for this server, the
-# old machine may have used cron or taken no backups, so recover.sh does not install timers by itself.
-remind_of_unknown_set_up() {
+# Reminds the operator to set up backups on a replacement machine, if etcd has no record of this server's timers.
+# recover.sh does not install timers in that case, because the old machine may have used cron or taken no backups.
+remind_to_set_up_new_machine() {
   if [[ -z "${RECORDS}" || -n "${SET_UP_STATE}" ]] || has_backup_timer; then return 0; fi
   if has_any_file "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/*-*/{joining,new-machine}; then
     info "Reminder: ${HOST} has no timers for backups and monitoring. Unless cron runs those, run here: bash set-up.sh --apply"
@@ -1751,7 +1772,7 @@ continue_on_other_host() {
   read -r script role host subject _ <<<"${row}"
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
-  if [[ "${host}" == "${HOST}" ]]; then finish_with_local_next_step "${script}" "${options}"; fi
+  if [[ "${host}" == "${HOST}" ]]; then finish_with_next_step_here "${script}" "${options}"; fi
   if [[ -n "${CREDENTIAL_DAMAGE}" && "${role} ${subject}" == "remove ${HOST}" ]]; then
     require_ca_certificate "${DATA_DIR_OF["${HOST}"]}"
     if ! is_cluster_up; then status=75; fi
@@ -1762,7 +1783,7 @@ continue_on_other_host() {
     info "The recovery is led by ${host}, which has not brought the cluster back yet, or cannot be reached from here"
   elif [[ "${role}" == 'remove' ]] && is_replacement_machine "${subject}"; then
     info "${DATA_DIR_OF["${HOST}"]} contains no credentials. If its disk is only unmounted, mount it and run recover.sh again."
-    info "If this is a new machine, remove the old ${HOST} with the command below, which then prints the command to run here."
+    info "If this is a new machine, remove the old ${HOST} with the command below. That command then says what to run here."
     options=" --replace ${HOST}"
   elif [[ "${role}" == 'promote' ]]; then
     info "A database instance on ${host} stays stopped until its data has been checked there"
@@ -1770,7 +1791,7 @@ continue_on_other_host() {
     info "The new ${host} still lacks its backups and monitoring"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
     machine='its new machine'
-    info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
+    info "If no machine will ever replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
     if [[ "${role}" == 'join' ]]; then role='manager'; else role='worker'; fi
     info "To join the Swarm, ${host} will ask for a token. To print it, run on ${RECOVERY_HOST}: docker swarm join-token ${role}"
   elif is_listed "${host}" "${OLD_CLUSTER_HOSTS}"; then
@@ -1811,7 +1832,8 @@ is_blocked_by_other_host() {
     && ! is_replacement_machine "${HOST}"
 }
 
-finish_with_local_next_step() {
+# Ends the run, and tells the operator which command to run next on this host.
+finish_with_next_step_here() {
   local script="$1" options="${2:-}"
   local word due words=()
   due="$(describe_script "${script}"), "
@@ -1827,6 +1849,7 @@ finish_with_local_next_step() {
   finish 3 here "Next: ${due}here on ${HOST}, run: bash recover.sh${options}" "${script}"
 }
 
+# Tells the operator to power on a host that has not returned, and what to do if the host is lost for good.
 advise_on_absent_host() {
   local host="$1"
   local given
@@ -1840,12 +1863,12 @@ advise_on_absent_host() {
   else
     given=$(get_removal_options)
     if [[ "${given}" == *--replace* ]]; then given+=",${host}"; else given+=" --replace ${host}"; fi
-    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh${given}"
+    info "If you are sure that the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh${given}"
   fi
 }
 
-# Tells the operator to power on the client hosts that are down. No script has to run on a returning client host, so no
-# other step would mention that host, although its databases are down.
+# Tells the operator to power on the client hosts that are down, because their databases are down too. No other step
+# mentions those hosts, since a returning client host needs no script.
 report_absent_clients() {
   local host absent=''
   for host in "${HOSTS[@]}"; do
@@ -1856,9 +1879,9 @@ report_absent_clients() {
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
 }
 
-# Prints the --moved option for the command that the operator runs on the next host. The option passes on the new
-# addresses that the next host cannot learn from the cluster: the address of the recovery host, and those of client
-# hosts. Client addresses are passed from host to host until they reach the recovery host.
+# Prints the --moved option for the operator's command on the next host. That host cannot learn two kinds of new address
+# from the cluster: the recovery host's, and those of client hosts. So each command passes them on. Client addresses are
+# passed on until they reach the recovery host.
 get_moved_option() {
   local next_host="$1"
   local host moves=''
@@ -1872,6 +1895,7 @@ get_moved_option() {
   if [[ -n "${moves}" ]]; then echo " --moved ${moves}"; fi
 }
 
+# Adds a phrase for an applied script, such as "restored quorum", to the "Done" line of the final summary.
 record_completed_step() {
   local role="$1" subject="$2"
   local achievement
@@ -1913,7 +1937,7 @@ print_summary() {
   info "Cluster: the API is up${cluster:+; ${cluster}}"
   if [[ -n "${databases}" ]]; then info "Databases: ${databases}"; fi
   report_closed_nodes
-  remind_of_unknown_set_up
+  remind_to_set_up_new_machine
   sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | sort -V | while IFS= read -r reminder; do info "${reminder}"; done
 }
 
@@ -1927,6 +1951,7 @@ report_dropped_nodes() {
   if [[ -n "${unfinished}" ]]; then info "Possibly dropped, by an unfinished update: ${unfinished}"; fi
 }
 
+# Joins the lines on stdin into one list, and shortens that list if it is long.
 abridge_lines() {
   local -a lines
   mapfile -t lines
@@ -1942,8 +1967,7 @@ report_closed_nodes() {
   done
 }
 
-# Prints, as JSON, the saved result of the last comparison of rows between nodes, for each database in which that
-# comparison has found something.
+# Prints the saved result of each database's last row comparison, as JSON. Omits the databases without findings.
 get_repair_plans() {
   jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {}' \
     <<<"${RECORDS}" 2>/dev/null
@@ -1973,7 +1997,7 @@ suggest_fix_for_repeated_failure() {
 }
 
 finish_with_quorum_intact() {
-  info "Only if a disk is lost or damaged, run bash recover.sh on ${RECOVERY_HOST}, and answer replace, retire or reattach"
+  info "A recovery is needed only if a disk is lost or damaged. In that case, run bash recover.sh on ${RECOVERY_HOST}, and answer replace, retire or reattach"
   info 'If a recovery is unfinished, run bash recover.sh again once every server is up'
   finish 0 elsewhere "Quorum is intact. Start ${ABSENT_VOTERS}, which rejoins without any script. Stop no other server until then."
 }
@@ -2011,12 +2035,13 @@ finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local undecided left moved statuses repairs='{}'
   undecided=$(get_databases_awaiting_decision "${INCIDENT:-}")
-  # Exit with 3 while a database awaits the operator's decision here, even if the next step is on another host.
+  # Exit with status 3 if the operator still has to decide about a database here, even if the next step is on another
+  # host.
   if [[ -n "${undecided}" && "${status} ${HOST}" == "0 ${RECOVERY_HOST}" ]]; then
     status=3
     LEFT+=("your decision on ${undecided}")
   fi
-  if ((status == 0)) && is_set_up_left_here; then
+  if ((status == 0)) && is_this_host_missing_timers; then
     status=3
     LEFT+=("setting up ${HOST}")
   fi
@@ -2044,7 +2069,7 @@ finish() {
   exit "${status}"
 }
 
-# ---- status: these functions print what is done and what is left. As in any run, `decide` chooses the next step.
+# ---- status: these functions print what is done and what is left. The next step still comes from `decide`.
 
 report_progress() {
   local finished left
@@ -2113,8 +2138,8 @@ list_unfinished_tasks() {
   fi
 }
 
-# Dry-runs a script for --status, and returns its exit status. Of the script's output, only errors, the results of
-# verification and the state of held nodes are shown.
+# Dry-runs a script for --status, and returns its exit status. Hides the script's output, except for errors, the results
+# of verification, and the state of held nodes.
 dry_run_script_quietly() {
   local script="$1" role="$2" flags="$3"
   local output errors error verdict label='ERROR' status=0
@@ -2174,7 +2199,7 @@ initialize_from_bundle() {
   parse_options "$@"
   printf -v command_line ' %q' "$0" "$@"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
-  find_terminal_relay
+  find_sudo_process
   require_no_busybox
   cd -- "${SELF%/*}/"
   if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
@@ -2185,7 +2210,7 @@ initialize_from_bundle() {
   require_commands jq curl ip
   HOST="${OPTIONS[--host]:-}"
   load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_valid_address_option; fi
   identify_local_host
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
@@ -2201,8 +2226,8 @@ report_missing_scripts() {
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT (for the scripts in the
-# hosts' folders), and INCLUDED_HOSTS (the hosts that have a script in this copy).
+# Reads from SHA256SUMS what the bundle should contain. Sets LISTED_FILES (all its files), HOST_OF_SCRIPT (the host that
+# each numbered script belongs to) and INCLUDED_HOSTS (the hosts that have a script in this copy).
 load_bundle_contents() {
   local path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
@@ -2215,14 +2240,14 @@ load_bundle_contents() {
   done
 }
 
-# Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
-# in the per-host archives that `plan pack` writes. In contrast, a copy is incomplete if it has only some of a host's
-# scripts, or no scripts at all.
+# Succeeds if this copy of the bundle leaves out a host on purpose, as the per-host archives of `plan pack` do. Such a
+# copy has no script for that host, but has scripts for another host. Any other missing script means an incomplete copy.
 is_host_omitted_from_bundle() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
 }
 
+# Succeeds if this copy of the bundle leaves out other hosts' scripts, as the per-host archives of `plan pack` do.
 is_per_host_archive() {
   local host
   for host in "${HOST_OF_SCRIPT[@]}"; do
@@ -2231,8 +2256,8 @@ is_per_host_archive() {
   return 1
 }
 
-# Prints the files in SHA256SUMS that are missing from this copy of the bundle, except those that a per-host archive
-# omits.
+# Prints the files that SHA256SUMS lists, but that are missing from this copy of the bundle. Files that a per-host
+# archive leaves out on purpose are not printed.
 list_missing_files() {
   local path
   for path in "${LISTED_FILES[@]}"; do
@@ -2255,15 +2280,14 @@ list_missing_files() {
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2271,7 +2295,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2327,8 +2351,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
-# its new address is already known, the API's address for it is ignored, because that may still be the old one.
+# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
+# its new address is already known, because the API may still list the old address.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2340,8 +2364,8 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
-# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
+# never counts as moved, because its name still finds it after its IP address has changed.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -2353,13 +2377,14 @@ are_new_addresses() {
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -2374,12 +2399,13 @@ list_address_changes() {
 
 # == machine.sh
 
-require_own_address() {
+# Exits unless --address names an address of this machine, and comes with --host.
+require_valid_address_option() {
   local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
   if ! is_own_address "${address}"; then
     translation=$(print_nat_advice "${address}")
-    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
+    die 78 "this machine does not have the address ${address}" "use one of this machine's addresses (ip -o address). ${translation}"
   fi
 }
 
@@ -2413,10 +2439,10 @@ get_hosts_by_machine_id() {
   echo "${found[*]}"
 }
 
-# Prints the hosts whose address belongs to this machine. Names are resolved in parallel, because DNS may be down too.
+# Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
 get_hosts_by_address() {
   local own
-  # Debian resolves a machine's own name to 127.0.1.1.
+  # 127.0.1.1 counts as an own address, because Debian resolves a machine's own name to it.
   own=$(
     list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
@@ -2424,6 +2450,7 @@ get_hosts_by_address() {
   query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
 }
 
+# Prints a host's name if the host has one of the given IP addresses.
 print_host_if_at_addresses() {
   local addresses="$1" host="$2"
   local ip_addresses
@@ -2431,9 +2458,9 @@ print_host_if_at_addresses() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
-# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the original Swarm node, a listening etcd, or an initialized API.
+# Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
+# replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
+# Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
@@ -2460,9 +2487,8 @@ print_host_if_unresponsive() {
 # ==== 2. Addresses ====================================================================================================
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
 
 list_nat_addresses() {
   local address
@@ -2486,6 +2512,7 @@ is_own_address() {
   return 1
 }
 
+# Prints how to declare that an address reaches this machine through NAT.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
@@ -2494,11 +2521,11 @@ print_nat_advice() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
-# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
-# functions only choose from the inventory. The preflight checks then verify the choice.
+# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
+# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
+# inventory. The preflight checks then verify the choice.
 
-# Sets RECOVERY_HOST from --recovery-host, or else to the only one that the inventory allows, or else to the argument.
+# Sets RECOVERY_HOST. In order of precedence: --recovery-host, the inventory's only recovery host, the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -2510,6 +2537,7 @@ select_recovery_host() {
   use_recovery_host "${host}"
 }
 
+# Exits if this bundle cannot use the given host as the recovery host.
 require_possible_recovery_host() {
   local host="$1"
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
@@ -2519,7 +2547,7 @@ require_possible_recovery_host() {
   fi
 }
 
-# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -2550,6 +2578,7 @@ set_rejoin_advice() {
 # Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
 is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
+# Succeeds if the operator only wants a status report (--status or --json), so that nothing may be changed.
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
 # Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
@@ -2575,7 +2604,8 @@ ask_to_choose() {
   printf '%s\n' "${typed}"
 }
 
-# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
+# Asks until the answer is an existing file, and prints its absolute path. If the default is `-` (standard input), that
+# answer is accepted too.
 ask_for_file() (
   local question="$1" default="$2" directory="$3"
   local path
@@ -2605,9 +2635,9 @@ list_unreachable_hosts() {
   done
 }
 
-# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
-# that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
-# The inventory's list of destroyed hosts describes a loss of quorum, so it does not apply to such a cluster.
+# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
+# hosts that the inventory already declares destroyed. The exception is a voting member of a cluster that has quorum,
+# because the inventory's declaration applies only to a loss of quorum.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer
@@ -2616,13 +2646,13 @@ ask_about_lost_hosts() {
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the effects."
+  info "Not answering: ${open[*]}. Say what will happen to each host. Nothing changes before you have seen the effects."
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
   earlier=$(format_lost_host_decisions)
-  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
+  if [[ -n "${earlier}" ]]; then info "Press Enter to keep a decision that you confirmed earlier in this recovery: ${earlier// /, }"; fi
   groups=$(group_hosts_by_zone "${open[*]}")
   mapfile -t questions <<<"${groups}"
   if ((${#questions[@]} < ${#open[@]})); then
@@ -2652,14 +2682,14 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. The operator has to type `no` in every run, because the other
-# servers may have been started since an earlier run got that answer.
+# Asks whether a network partition can be ruled out. An earlier `no` is not remembered, because someone may have started
+# the other servers since then.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
+  info '  not sure   the same as yes. The outage can last longer, because nodes wait for their instances on every host that you do not replace or retire'
   typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
   if [[ "${typed}" == 'no' ]]; then flag='--no-partition'; fi
   OPTIONS["${flag}"]='yes' ANSWERS["${flag}"]=''
@@ -2676,7 +2706,7 @@ ask_about_partition() {
 # == restore-plan.sh
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
-# Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
+# Exits unless --save-plan can write its file without destroying anything but an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -2694,17 +2724,17 @@ save_restore_plan() {
 }
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-read_stored_plan() {
+get_restore_plan_field() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
-# Earlier releases had no restore plan, and recorded this in the file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
+# had no restore plan, and recorded that fact in the marker file `current`.
 is_restored_data_current() {
   local rule
-  rule=$(read_stored_plan .promotion.rule) || abort
+  rule=$(get_restore_plan_field .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
 }
 
@@ -2719,10 +2749,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -2744,7 +2774,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -2775,8 +2805,8 @@ load_credentials() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2804,14 +2834,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
   local client_url="$1"
   etcd_http_request 5 "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
+# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
+# member serves clients only after it has first had a leader.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -2844,6 +2875,7 @@ probe_server() {
   echo unreachable
 }
 
+# Prints the state of a server that has an open port, in the format of probe_server.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -2862,6 +2894,7 @@ probe_server_at_urls() {
   fi
 }
 
+# Prints a server's name, followed by its state from probe_server.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -2882,8 +2915,8 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
@@ -2915,8 +2948,8 @@ probe_api() {
   esac
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -2928,6 +2961,7 @@ read_host_records() {
   detect_new_server_addresses "${HOST_STATES}"
 }
 
+# Succeeds if the Control Plane has a record of the host.
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
@@ -2965,6 +2999,7 @@ probe_service_node() {
   probe_node "${node}"
 } 2>/dev/null
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
@@ -2982,7 +3017,7 @@ probe_client_node() {
   if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
 }
 
-# Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
+# Succeeds if a host's replacement machine has joined the Swarm, but the host's service is still pinned to the old node.
 has_replacement_swarm_node() {
   local host="$1"
   local pinned state
@@ -2992,8 +3027,8 @@ has_replacement_swarm_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
-# machine is up. Otherwise fails.
+# Prints evidence that a host's original machine is up: a phrase saying that its Swarm node is ready. Fails if the node
+# is not ready.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
@@ -3006,6 +3041,7 @@ describe_if_swarm_node_ready() {
 # Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
@@ -3050,10 +3086,10 @@ probe_swarm_leader() {
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -3082,10 +3118,11 @@ read_etcd_state_under_key_root() {
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -3106,8 +3143,8 @@ add_time_for_name_lookup() {
   echo "${seconds}"
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -3118,7 +3155,7 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
 get_control_plane_etcd_value() {
   local key="$1"
   local root
@@ -3130,11 +3167,10 @@ get_control_plane_etcd_value() {
 
 # == decode-records.jq
 
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -3148,6 +3184,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
+    # added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -3185,24 +3223,24 @@ jq_summarize_records() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
-# named after the ID of the plan that began it, so this sets PLAN to that ID.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
+# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -3212,7 +3250,7 @@ use_plan_id_of_current_recovery() {
   fi
 }
 
-# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
   use_plan_id_of_current_recovery
@@ -3224,8 +3262,8 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
-# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
+# this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
   use_plan_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
@@ -3234,7 +3272,7 @@ select_current_recovery_dir() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+# Extracts the recovery host from a recovery's name or ID, which has the form CLUSTER-HOST-DIGEST-N[.SUFFIX].
 get_host_of_recovery() {
   local without_cluster="${1#"${CLUSTER}-"}"
   printf '%s\n' "${without_cluster%-*-*}"
@@ -3245,17 +3283,18 @@ get_host_of_recovery() {
 # == set-up.sh
 # Remembers which servers are set up for the next incident, with backups, monitoring and, on systemd, the start guard.
 #
-# Problem: those are files on the server, so a replacement lacks them, and no other host can see that.
-# Rule: the etcd key plan-recovery/set-up/HOST is `installed` once the install-timer script has run on HOST, and
-# `removed` once it has run with --remove. Removing the host from the cluster changes `installed` to `pending`, until
-# the install-timer script succeeds on the new machine.
+# Problem: that set-up consists of files on the server. A replacement machine lacks them, and no other host can tell.
+# Rule: the etcd key plan-recovery/set-up/HOST has each server's state:
+#   installed   the install-timer script has run on HOST
+#   removed     that script has run with --remove
+#   pending     HOST was set up, but has left the cluster. The script has not succeeded on the new machine yet
 # Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
 
 has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot.timer" ]]; }
 
-# Succeeds if this server should have backup and monitoring timers, but still lacks them. `state` is the value of its
-# etcd key plan-recovery/set-up/HOST. That can be `installed` although the timers are missing: a recovery host that has
-# restored a backup on a new machine was never removed from the cluster, so its key did not change to `pending`.
+# Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
+# value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
+# happens when the recovery host is a new machine, because only removing a host changes its key to `pending`.
 is_set_up_due() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
@@ -3269,7 +3308,7 @@ is_set_up_due() {
 # After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
 # slow start is not mistaken for another loss of quorum.
 
-# If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
+# Waits while this server's Control Plane is starting after a recovery. Succeeds if the Control Plane then serves.
 wait_for_local_control_plane() {
   local directory state damage
   if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -3285,7 +3324,7 @@ wait_for_local_control_plane() {
   [[ "${LAST_STATE}" == 'serving' ]]
 }
 
-# Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.
+# Prints `serving`, `starting` or `down`. `down` means that waiting is useless, as when too few voting members run.
 probe_local_control_plane_start() {
   local has_leader api_state='silent' voters
   has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
@@ -3316,11 +3355,11 @@ probe_quorum_of_running_voters() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -3340,8 +3379,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -3386,16 +3425,16 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
+# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
@@ -3413,14 +3452,15 @@ is_recovery_in_state() {
   is_one_of "${state}" "$@"
 }
 
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # ==== 4. Service ======================================================================================================
 
 # == swarm/starting.sh
 
-# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. A Swarm without a leader starts
-# nothing. But a Docker daemon that has just started may still find its leader, so that also counts as `starting`.
+# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
+# nothing. But Docker may still find its leader in its first 45 s, so that period also counts as `starting`.
 probe_service_start() {
   local service="$1"
   local containers replicas docker_start now state='down'
@@ -3455,15 +3495,16 @@ require_swarm_node_up() {
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
-# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
-# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - An option or an answer changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
-# that there are no decisions.
+# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
+# that key.
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -3503,9 +3544,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts that --also and --retire name as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a
-# host is lost, not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove
-# it without a replacement).
+# Records the hosts in --also and --retire as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is
+# lost, so it does not overwrite an earlier decision to retire that host.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done
@@ -3513,8 +3553,8 @@ add_lost_hosts_from_options() {
   unset 'LOST_HOST_ACTION_OF[${HOST}]'
 }
 
-# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
-# come back after all, or once a replacement with the same name has joined.
+# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
+# back after all, or once its replacement has joined.
 forget_lost_host_decision() {
   local host="$1"
   local record=''
@@ -3535,8 +3575,8 @@ is_restoring_etcd() {
 
 # == swarm/service.sh
 
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -3552,11 +3592,11 @@ probe_remote_service() {
 }
 
 # == zones.sh
-# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
-# bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
+# at run time, so that renaming a zone does not change any reviewed script.
 
-# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Several hosts in one zone form a group with
-# the zone's name. Any other host is a group by itself, with its own name, which never equals a zone's. Without
+# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Hosts that share a zone form a group named
+# after the zone. Every other host forms its own group, named after the host. (No host has a zone's name.) Without
 # plan.json, no host has a zone.
 group_hosts_by_zone() {
   local hosts="$1"
@@ -3567,8 +3607,8 @@ group_hosts_by_zone() {
 
 # == group-by-zone.jq
 
-# Reads plan.json, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups
-# are in the order of their first hosts.
+# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
+# exists. The groups are ordered by the position of their first host in $hosts.
 jq_group_by_zone() {
   jq '
     ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
@@ -3579,8 +3619,8 @@ jq_group_by_zone() {
 # ==== 20. Questions for the operator ==================================================================================
 
 # == zones.sh
-# Asks once about all lost hosts of a zone. The answer is one word for the zone, such as `return`, and HOST=WORD for each
-# host that is an exception.
+# Asks one question about all lost hosts of a zone. The answer is a decision for the whole zone, optionally followed by
+# exceptions, as in `return host-2=replace`.
 
 # Asks what will happen to the lost hosts of a zone, until the answer is valid. Prints HOST=DECISION for each host.
 ask_about_lost_zone() {
@@ -3596,7 +3636,7 @@ ask_about_lost_zone() {
   echo "${decisions}"
 }
 
-# Prints the default answer for a zone: one that repeats the operator's earlier decisions about these hosts.
+# Prints the default answer to the question about a zone. It repeats the operator's earlier decisions about these hosts.
 format_zone_decisions() {
   local hosts="$1"
   local host decision usual="${LOST_HOST_ACTION_OF["${hosts%% *}"]:-return}" exceptions=''
@@ -3611,7 +3651,7 @@ format_zone_decisions() {
 }
 
 # Parses an answer such as `return host-2=replace`. Prints HOST=DECISION for each host, or nothing if the answer is
-# invalid. If it has no word for the whole zone, the hosts that it does not name keep their earlier decisions.
+# invalid. An answer may consist of exceptions alone. The other hosts then keep their earlier decisions.
 # `reattach` is valid only as HOST=reattach.
 parse_zone_answer() {
   local typed="$1" hosts="$2" reattachable="$3"
@@ -3641,14 +3681,15 @@ parse_zone_answer() {
 # An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
 # set in this way.
 
+# Sets the option that corresponds to the operator's answer, and notes it in ANSWERS.
 record_answer() {
   local flag="$1" value="$2"
   set_option "${flag}" "${value}"
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
 
-# Prints a command that would repeat this run without the prompts: the arguments that the operator typed, followed by an
-# option for each answer.
+# Prints a command that would repeat this run without the prompts. It has the operator's arguments, and an option for
+# each answer.
 show_equivalent_command() {
   local words=("$@")
   local flag command
@@ -3713,8 +3754,8 @@ is_cluster_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
-# commas. The argument is the value of the etcd key plan-recovery/incident.
+# Prints the databases that need a decision by the operator, according to the last verification. The names are separated
+# by commas. The argument is the value of the etcd key plan-recovery/incident.
 get_databases_awaiting_decision() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then
@@ -3729,7 +3770,7 @@ get_databases_awaiting_decision() {
 
 # == force-new-cluster.sh
 
-# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -3738,8 +3779,9 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
-# containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A closed port is not proof enough,
+# because a manager that is just starting has not opened its port yet. Forcing a new Swarm cluster by mistake would
+# restart containers for nothing.
 needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -3760,6 +3802,7 @@ count_other_managers() {
   echo "${reachable} ${#other_managers[@]}"
 }
 
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
@@ -3771,9 +3814,9 @@ is_manager_majority() {
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
 # then promote a replica there, which this host's etcd data knows nothing about.
 
-# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
-# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that may have one.
+# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
+# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
+# cluster. Prints `HOST unknown` for a server that may have a leader.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
   local host state answers found outsiders=''
@@ -3798,24 +3841,25 @@ select_servers_in_state() {
 
 # == find-old-cluster.jq
 
-# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
-# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
+# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
+# `HOST unknown` if it may have one.
 jq_find_old_cluster() {
   jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
+    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+    # if no list has a majority. So this uses the list that is closest to a majority.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -3823,9 +3867,11 @@ jq_find_old_cluster() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-    # the result.
+    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+    # requires:
+    # - No server has a leader, or may have one.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -3835,23 +3881,24 @@ jq_find_old_cluster() {
         else {verdict: "lost", hosts: $count.available} end
       | . + ($count | {required, missing,
           tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
-    # servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
-    # `reportsNoLeader` if it has said that it has no leader.
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
+    # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
+    # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-    # Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
-    # $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
-    # either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
+    # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
+    # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
+    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
+    # just slow. So it counts as `unknown` if most of its voting members are up.
     def find_other_cluster($cluster):
-      map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
-        else .id | IN($cluster.voters[]) | not end))
+      map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
+        or ($cluster.members and (.id | IN($cluster.members[]) | not))))
       | ids_in("serving", "running", "unknown") as $up
       | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
         def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
       {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
     [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
       | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
-    | find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
+    | find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
 }
 
 # ==== 3. Cluster ======================================================================================================
@@ -3878,9 +3925,9 @@ list_voting_members() {
 # Ends a promotion hold by making the most advanced instance the primary.
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. If
-# an instance cannot be queried, the node stays held, with two exceptions: the instance's host is fenced and a surviving
-# instance had caught up, or the operator decides to go on without the instance.
+# Rule: the instances are queried, and the one with the latest commits of all the others is promoted. If an instance
+# cannot be queried, the node stays held. The operator can choose to go on without that instance. The scripts also go on
+# if its host is fenced and a surviving instance had caught up.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
 
@@ -3910,10 +3957,10 @@ list_promotion_hold_files() {
 
 # == list-promotion-work.jq
 
-# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state, and prints the held
-# nodes, the quarantined instances on $host, and the nodes whose unfinished promotion can continue. A promotion can
-# continue if the new primary still has to be prepared for writes. It can also continue if a subscriber that has not
-# been compared with the new primary yet now has a primary of its own, or has been removed from the database.
+# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the held
+# nodes, the quarantined instances on $host, and each node with an unfinished promotion where one of these is true:
+#   - the new primary still has to be prepared for writes
+#   - a subscriber still has to be compared with the new primary, and now has a primary itself or has been removed
 jq_list_promotion_work() {
   jq '
     . as {$instances, patroni: $keys}
@@ -3935,10 +3982,10 @@ jq_list_promotion_work() {
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints nothing unless this host still has to set the data of its dropped instances aside. On the recovery host, prints
-# the directories to move. On any other host, prints the databases that are waiting for this host to confirm in etcd
-# that it has moved their directories. The recovery host need not confirm anything, because the script that adds the
-# instances back runs there, and inspects the disk itself.
+# Prints the work that is left in setting aside the data of this host's dropped instances, or nothing:
+#   - on the recovery host, the directories to move
+#   - on any other host, the databases that are waiting for this host to confirm the move in etcd
+# The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -3948,8 +3995,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. etcd's list of removed hosts is not proof of
-# that, because it is written before the API request, which may fail. So each database's current spec is checked too.
+# Prints the directories of this host's dropped instances. Checks each database's current spec as well as etcd's list of
+# removed hosts. That list alone proves nothing, because it is written before the removal request, which may fail.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -3996,8 +4043,8 @@ die_database_unreadable() {
 
 # == list-dropped-directories.jq
 
-# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
-# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
+# Selects the directories of database $id's dropped instances from $directories. Reads the database's stored spec. An
+# instance is dropped if the spec no longer places its node on $host. Each directory is named DATABASE-NODE-HASH.
 jq_list_dropped_directories() {
   jq '
     [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
@@ -4009,10 +4056,11 @@ jq_list_dropped_directories() {
 # ==== 7. Archives =====================================================================================================
 
 # == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
 
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
 is_file_system_responding() {
   local path="$1"
   local status=0 timed_out=124
@@ -4025,8 +4073,8 @@ is_file_system_responding() {
 # == fencing.sh
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
-# Several servers in one zone are confirmed together, by the name of that zone.
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local groups group name host machines verb pronoun question
@@ -4061,7 +4109,7 @@ derive_restore_plan() {
   jq --arg checksum "${checksum%% *}" '{format, $checksum} + del(.facts) + {facts}' <<<"${plan}"
 }
 
-# Prints the effects of the restore plan in the given file, as lines for announce_planned_effects.
+# Prints the effects of the restore plan in the given file, as lines of SUBJECT KIND TEXT, for the confirmation prompt.
 list_restore_effects() { jq -r '.effects[] | "\(.subject) \(.kind) \(.text)"' "$1"; }
 
 describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("; ") + "."' "$1"; }
@@ -4071,13 +4119,13 @@ describe_irreversible_restore_effects() { jq -r '[.irreversible[].text] | join("
 # Reads the facts that check.sh has collected, and prints the restore plan. derive_restore_plan adds its checksum.
 jq_plan_restore() {
   jq '
-    # Decides the rule by which phase 3 treats each database node with replicas.
+    # Decides whether phase 3 keeps the primary of each database node with replicas, or holds all such nodes.
     #
-    # The etcd data here may have missed a Patroni failover, and restoring it could then promote a former primary and
-    # discard newer commits. So the rule is `keep-primaries` only if nothing suggests a missed failover, and a network
-    # partition is ruled out. Otherwise it is `hold-all`. From this host, a partition followed by a failure looks
-    # exactly like a plain power failure, so only the operator can rule it out. Evidence of a missed failover overrides
-    # that answer.
+    # The local etcd data may have missed a Patroni failover. Restoring it could then promote a former primary,
+    # and discard newer commits. So the rule is `hold-all` by default. It is `keep-primaries` if nothing suggests
+    # a missed failover, and a network partition is ruled out.
+    # Only the operator can rule out a partition, because from this host it can look like a power failure.
+    # Evidence of a missed failover overrides what the operator says.
 
     def own: .host as $host | .servers[] | select(.id == $host);
     def other_servers: .host as $host | .servers[] | select(.id != $host);
@@ -4086,16 +4134,17 @@ jq_plan_restore() {
     def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
     def running_clients: [.clients[] | select(.state == "running").id];
 
-    # Which data is restored. If the inventory names a snapshot that seems newer than the local etcd data, the result is
-    # "freshest": phase 1 then uses whichever of the two proves to be newer.
+    # Says which data is restored. The result "freshest" means that a snapshot from the inventory seems newer than
+    # the local etcd data. Phase 1 then compares the two, and uses the newer.
     def restore_source:
       if .source != "local" then .source
       elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
       else "own" end;
 
-    # The revision at which the local etcd lost its leader, or null if it may have missed changes before that. A member
-    # that restarts without quorum does not answer clients, so one that answers "no leader" has been running since it
-    # last had a leader. Phase 1 stops etcd, so a later check reuses the earlier result, unless the revision has grown.
+    # Returns the revision at which the local etcd lost its leader, or null if that etcd may have missed earlier
+    # changes. The answer "no leader" proves that etcd has run without a break, because a member that restarts
+    # without quorum does not answer at all. Phase 1 stops etcd, so a repeated check reuses the first result, as
+    # long as the revision has not grown.
     def leaderless_revision:
       .earlier.promotion.currentRevision as $earlier
       | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -4121,9 +4170,10 @@ jq_plan_restore() {
         elif could_absent_servers_elect_leader and .options["--no-partition"] == null then "partition"
         else null end;
 
-    # The promotion rule, with the hosts that are known to be running or lost. A client host that does not answer counts
-    # as lost without fencing, because Patroni demotes a primary with replicas when it loses etcd. A client host whose
-    # machine answers while its Control Plane does not may have rebooted, so it counts as neither running nor lost.
+    # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
+    # A client host that does not answer counts as lost. It needs no fencing, because Patroni demotes a primary
+    # with replicas when etcd is gone. If only the Control Plane of a client host is down, the host may have
+    # rebooted, so it is in neither list.
     def promotion:
       reason_to_hold as $reason
       | if $reason != null then {rule: "hold-all", $reason, currentRevision: null, runningHosts: [], lostHosts: []}
@@ -4157,8 +4207,9 @@ jq_plan_restore() {
       select(restarts_instances) | {kind: "restarts-containers", text: "every container on \(.host) restarts"};
     # Lists the effects of a restore plan on the etcd data, each host and each database node. An effect has a subject
     # (what it affects), a kind, and further fields that depend on the kind.
-    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. Phase 3
-    # applies the same rule, and jq_decide_hold later chooses the instance to promote.
+    # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
+    # only a forecast. Phase 3 makes the real decision by the same rule, and jq_decide_hold chooses the instance
+    # to promote.
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
     # does the same.
     def natural_key: [[strings | scan("[0-9]+|[^0-9]+") | if test("^[0-9]") then tonumber else . end], .];
@@ -4180,7 +4231,8 @@ jq_plan_restore() {
         elif $awaited == [] then promote("is-promoted")
         elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
           promote("is-promoted-if-caught-up")
-        # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
+        # Only client hosts are absent. Their Postgres may still be running, because a Control Plane can exit just
+        # from the loss of quorum.
         elif $awaited - [$facts.servers[].id] == $awaited then
           {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
         else {kind: "is-held", hosts: ($awaited | unique_names)} end;
@@ -4251,21 +4303,23 @@ jq_plan_restore() {
       elif .kind == "is-held" then "is read-only until it can be compared with \(.hosts | names)"
       else error("unknown effect \(.kind)") end;
 
-    # The servers that the operator has to confirm as powered off or isolated. A server whose Control Plane this
-    # recovery has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+    # Lists the servers that the operator must confirm as powered off or isolated. Leaves out a server if this
+    # recovery has stopped its Control Plane. Such a server is harmless, and powering it off would take its
+    # databases down.
     def servers_to_fence:
       .host as $host
       | def is_unaccounted_for: .id != $host and .state == "unreachable" and (has_flag("stopped") | not);
       [.servers[] | select(has_flag("moving") or is_unaccounted_for).id]
       + if .source == "backup" then .backup.voters - [.servers[].id] else [] end;
 
-    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or client host that kept running may have one.
+    # Whether phase 3 has to invalidate old etcd auth tokens. An instance or a client host that kept running may
+    # still use such a token.
     def must_invalidate_tokens:
       .tokenWindow == "always" or (.tokenWindow == "if-needed"
         and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-    # An earlier attempt at phase 3 may have let the primaries stay. If the promotion rule has changed since, those
-    # primaries may now be outdated, so phase 3 has to run again.
+    # Whether phase 3 has to run again. It does if an earlier attempt kept the existing primaries, and the rule
+    # for promotions has changed since. Those primaries may then be outdated.
     def must_repeat_phase_3($promotion):
       .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
@@ -4306,8 +4360,8 @@ jq_plan_restore() {
 # == format-effects.jq
 
 # Formats the effects of a script as a table for the confirmation prompt. Each input line has a subject (such as a host
-# or a database node), the kind of effect, and its description. If there are more than 14 rows, those with the same
-# description are merged, unless $all is true.
+# or a database node), the kind of effect, and its description. A table of more than 14 rows is shortened by
+# merging rows with the same description. $all turns that off.
 jq_format_effects() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
@@ -4349,8 +4403,8 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -4361,8 +4415,8 @@ has_generated_config() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -4378,8 +4432,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
-# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
+# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
+# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -4387,7 +4441,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
+  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
@@ -4396,9 +4450,9 @@ record_events() {
 } 2>/dev/null
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -4433,11 +4487,11 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
-# Installs the error traps for a script without the shared `main` function, such as triage.sh. `die` exits with 70 in
-# place of 1, so the exit trap turns 70 back into 1.
+# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. The exit trap turns
+# status 70 back into 1, because `die` uses 70 in place of 1.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -4465,10 +4519,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -4493,8 +4547,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -4505,15 +4558,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -4522,7 +4575,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -4531,7 +4584,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -4540,15 +4593,14 @@ take_lock() {
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
-# program that could not perform the check.
+# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
 
 # Succeeds if a directory's files match the checksums on standard input. Further arguments are passed to sha256sum.
 has_listed_checksums() {
   is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-# Discards sha256sum's list of file names, because the caller could mistake a word in a name for an error message.
+# Runs sha256sum --check in a directory. Hides the file names, because a word in a name could look like an error.
 verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
@@ -4557,8 +4609,8 @@ verify_directory_checksums() (
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -4578,6 +4630,7 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -4595,7 +4648,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -4603,7 +4656,7 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Prints its arguments separated by commas. Of more than four, it prints the first four and "and N more".
+# Prints its arguments separated by commas. A longer list is cut after four items, and ends with "and N more".
 print_shortened_list() {
   local shown
   printf -v shown ', %s' "${@:1:4}"
@@ -4638,8 +4691,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -4664,20 +4717,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -4697,6 +4751,7 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
+# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
 has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
@@ -4708,8 +4763,8 @@ has_interface_with_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
-# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
+# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -4744,8 +4799,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4763,8 +4818,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4787,7 +4842,7 @@ is_machine_answering() {
   [[ "${port}" != 'silent' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -4801,8 +4856,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -4813,10 +4868,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4851,6 +4905,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -4877,7 +4932,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+# Prints those of the given flags that this script was called with, and their values, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -4897,11 +4952,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -4910,14 +4967,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -4936,13 +4993,14 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -4993,14 +5051,14 @@ is_answer_no() {
   is_one_of "${typed,,}" n no
 }
 
-# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
-# nothing if the operator types no.
+# Prompts for a secret without echoing it, and prints the secret. The secret is the first pasted line that contains the
+# second argument, such as SWMTKN-. Prints nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
+    # A paste may have extra lines, such as a key file's comments or the text before a join command. Skip them quietly.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
@@ -5009,8 +5067,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -5034,14 +5092,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -5053,7 +5111,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -5069,8 +5127,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -5079,10 +5137,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -5094,7 +5151,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5103,15 +5160,15 @@ with_timeout() {
   return "${status}"
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -5160,8 +5217,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -5179,6 +5236,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -5234,15 +5292,15 @@ SELF=$(readlink -f -- "$0")
 CALLER_DIR="${PWD}"
 TYPED_OPTIONS=("$@")
 IDENTITY='' # the key for a backup, if it is not in a file
-POSITION=0 # the index of the first script in SCRIPTS that this run has not run or skipped yet
+POSITION=0 # an index into SCRIPTS. This run has already run or skipped the scripts before it
 FINISHED=()
 COMPLETED_STEPS=() # what this run has done, as phrases for the summary
-LEFT=() # the work that is left until the cluster is as redundant as before, for the summary
-POSTPONED=''
-IS_PLAN_SHOWN='no' # whether descriptor 7 has the restore plan that the operator has been shown
+LEFT=() # for the summary: the work that is left until the cluster is as redundant as before
+POSTPONED='' # the re-add script's path, if it has refused and the run has continued without it
+IS_PLAN_SHOWN='no' # whether the operator has been shown the restore plan in file descriptor 7
 TARGET='' # the host on which the current script acts
 IS_SET_UP_TRIED='no'
-LAST_APPLIED=''
+LAST_APPLIED='' # the most recent script that has changed something in this run
 SUMMARY_START=0 # how many lines the summary file had when the latest script started
 ABSENT_VOTERS=''
 OLD_CLUSTER_HOSTS='' # the servers that are still running the old etcd cluster, with a leader

@@ -199,6 +199,6 @@ check_storage() {
   add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
   PERFORMANCE_DATA+=" quota_used=${percent}%"
   if ((percent >= 80)); then
-    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: defragment it"
   fi
 }

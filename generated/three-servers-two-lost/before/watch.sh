@@ -11,7 +11,7 @@
 #   1 WARNING   one more failure would lose quorum; etcd uses 80% of its quota, or has a member that this bundle does
 #               not know; a certificate expires within 30 days; no backup or off-host copy for 48 hours; no successful
 #               rehearsal for 14 days; a database has one copy and no repository, or no recent backup in its repository;
-#               a recovery is unfinished, or keeps a new database node closed;
+#               a recovery is unfinished, or keeps a new database node closed to clients;
 #               the stack file pins a node that no longer exists
 #   2 CRITICAL  etcd has no leader or has raised an alarm; a recovery keeps a database node read-only;
 #               a certificate expires within 7 days
@@ -41,8 +41,8 @@ readonly HOUR=3600 DAY=86400
 readonly BACKUP_MAX_AGE=$((48 * HOUR))
 readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
 
-# watch.sh runs every minute, so it avoids jq and the etcd tools, whose bundled copies would need a checksum test each
-# time.
+# watch.sh uses neither jq nor the etcd tools. It would have to verify the checksums of the bundle's copies of those
+# tools on every run, which is too costly once a minute.
 main() {
   case "$*" in
     '' | --metrics) ;;
@@ -56,6 +56,8 @@ main() {
   load_cluster_state
   check_quorum
   check_membership
+  export_cluster_identity
+  export_bundle_digest
   check_storage
   check_recovery
   check_blocked_promotions
@@ -82,7 +84,8 @@ main() {
 # Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
 # warns of problems before an incident.
 #
-# Sets: HEALTH, HEALTHY_URL, HOST, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF, UNKNOWN_MEMBERS, VOTERS
+# Sets: HEALTH, HEALTHY_URL, HOST, LOCAL_CLUSTER_ID, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF,
+#   UNKNOWN_MEMBERS, VOTERS
 # State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
 
 # == watch/report.sh
@@ -110,7 +113,7 @@ add_metric() {
   SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
 }
 
-# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
+# Adds a metric that is 1 if `value` equals `expected`. Otherwise the metric is 0, and a warning is added too.
 add_boolean_metric() {
   local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
   if [[ "${value}" == "${expected}" ]]; then
@@ -153,9 +156,10 @@ format_count() {
 }
 
 # == watch/host.sh
-# The checks of watch.sh on the local host: certificates, backups and service configuration.
+# The checks of watch.sh on the local host: bundle, certificates, backups, recoveries and service configuration.
 
-# Sets HOST from the etcd user in the data directory, and changes to that directory.
+# Finds out which host this is, sets HOST, and changes to its data directory. The Control Plane's generated.config.json
+# in that directory names the host's etcd user, which is host-ID.
 enter_own_data_dir() {
   local row host data_dir config
   for row in "${ENDPOINTS[@]}"; do
@@ -170,8 +174,17 @@ enter_own_data_dir() {
   exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
 }
 
-# Prints the earliest expiry of the given certificates, in epoch seconds. If one is unreadable, prints its path instead,
-# and fails.
+# Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
+# digest is no cause for a warning, because this script may have been copied out of its bundle as a Nagios plugin.
+export_bundle_digest() {
+  local digest
+  digest=$(get_bundle_digest) || digest='unknown'
+  add_metric bundle_info 1 'The bundle that the monitoring and backup scripts on this host came from.' \
+    "digest=\"${digest:0:12}\""
+}
+
+# Prints the earliest expiry of the given certificates, in epoch seconds. If a certificate is unreadable, prints that
+# file's path instead, and fails.
 get_earliest_expiry() {
   local file not_after month day clock year timestamp expiry earliest=''
   local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
@@ -180,7 +193,7 @@ get_earliest_expiry() {
       printf '%s\n' "${file}"
       return 1
     fi
-    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
+    # Convert the time to ISO 8601, because the date command of uutils (Rust coreutils) cannot read openssl's format.
     read -r month day clock year _ <<<"${not_after#notAfter=}"
     printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
     expiry=$(date -u -d "${timestamp}" +%s) || return
@@ -191,6 +204,7 @@ get_earliest_expiry() {
   echo "${earliest}"
 }
 
+# Checks when the given certificate files expire. The result is a warning within 30 days, and critical within 7.
 check_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
@@ -213,7 +227,7 @@ check_etcd_certificates() {
   check_expiry etcd certificate certificates/*.crt
 }
 
-# Prints a field of a status file in plan-recovery/, where backups and test restores record their last result.
+# Prints a field of a status file in plan-recovery/, where backups and rehearsals record their last result.
 get_status_field() {
   local file="plan-recovery/$1" field="$2" key value
   if [[ ! -r "${file}" ]]; then return 1; fi
@@ -259,7 +273,7 @@ check_backup() {
     fi
     completeness=$(get_status_field backup complete)
   else
-    # Earlier releases saved bare snapshots and no status file.
+    # Without a status file, look for the plain etcd snapshots that earlier releases of plan saved as backups.
     for candidate in plan-recovery/snapshots/*.db; do
       if [[ "${candidate}" -nt "${file}" ]]; then
         file="${candidate}"
@@ -275,8 +289,8 @@ check_backup() {
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
-# Checks the age of the last off-host copy of the backup. If the inventory names no target for such copies, other backup
-# software can write the status file instead.
+# Checks the age of the last off-host copy of the backup. The time comes from plan-recovery/off-host-copy. If other
+# backup software makes the copies, that software can write the file.
 check_off_host_copy() {
   local timestamp
   if timestamp=$(get_status_field off-host-copy time); then
@@ -286,7 +300,7 @@ check_off_host_copy() {
   fi
 }
 
-# Prints DATABASE:NODE for each database node on which a recovery on this host still blocks the promotion of a primary.
+# Prints DATABASE:NODE for each database node that a recovery on this host still holds (blocks from promotion).
 list_blocked_promotions() {
   local file
   for file in plan-recovery/holds/*:*; do
@@ -305,8 +319,8 @@ check_blocked_promotions() {
   fi
 }
 
-# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster, or may still have
-# old etcd data and only be blocked from starting.
+# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster. They may also still
+# have old etcd data, and then only the start guard keeps them from starting.
 check_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_recovery_dir plan-recovery)
@@ -380,6 +394,7 @@ check_stack_node_constraints() {
   fi
 }
 
+# Prints the Swarm node IDs in the node.id constraints of a stack file.
 list_pinned_node_ids() {
   local stack_file="$1"
   sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | { grep -oE 'node\.id *== *[[:alnum:]-]+' || has_exit_status 1; } \
@@ -408,7 +423,7 @@ probe_health() {
 }
 
 # Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
-# its peers count it as active for minutes after a power cut.
+# the other members still report it as active for minutes after it has lost power.
 probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
 
 probe_endpoint() {
@@ -419,32 +434,42 @@ probe_endpoint() {
   state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
 }
 
-# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+# Probes the etcd members, and sets HEALTH, VOTERS, UNKNOWN_MEMBERS and HEALTHY_URL (a healthy member's client URL).
+# Asks the local member first if it is healthy, because in a split brain the other members may belong to another
+# cluster. LOCAL_CLUSTER_ID is set only if the local member has supplied the member list.
 load_cluster_state() {
-  local results host state client_url peer_url members
-  local -a healthy_peers=() other_peers=()
+  local results host state client_url peer_url response members
+  local -a local_peers=() healthy_peers=() other_peers=()
   local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
   results=$(probe_all_members)
   while read -r host state client_url peer_url; do
     if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
       HEALTH["${host}"]="${state}"
     fi
-    if [[ "${state}" == 'healthy' ]]; then
+    if [[ "${state}" == 'healthy' && "${host}" == "${HOST}" ]]; then
+      local_peers+=("${peer_url}")
+      HEALTHY_URL="${client_url}"
+    elif [[ "${state}" == 'healthy' ]]; then
       healthy_peers+=("${peer_url}")
-      if [[ -z "${HEALTHY_URL}" || "${host}" == "${HOST}" ]]; then HEALTHY_URL="${client_url}"; fi
+      HEALTHY_URL="${HEALTHY_URL:-${client_url}}"
     else
       other_peers+=("${peer_url}")
     fi
   done <<<"${results}"
-  for peer_url in "${healthy_peers[@]}" "${other_peers[@]}"; do
-    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
-      load_member_list "${members}"
-      return
+  for peer_url in "${local_peers[@]}" "${healthy_peers[@]}" "${other_peers[@]}"; do
+    response=$(fetch_from_member --include "${peer_url}/members") || continue
+    members="${response##*$'\r\n'}" # the body follows the last header
+    if [[ "${members}" != '[{'*'}]' ]]; then continue; fi
+    if is_one_of "${peer_url}" "${local_peers[@]}" && [[ "${response,,}" =~ x-etcd-cluster-id:\ ([0-9a-f]+) ]]; then
+      LOCAL_CLUSTER_ID="${BASH_REMATCH[1]}"
     fi
+    load_member_list "${members}"
+    return
   done
 }
 
-# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
+# Sets VOTERS and UNKNOWN_MEMBERS from etcd's member list, a JSON array of flat objects. Also probes the health of each
+# member that is not in the inventory, because its vote counts too.
 load_member_list() {
   local list="$1" member name
   local -a members
@@ -480,7 +505,8 @@ probe_has_leader() {
   elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
     echo unknown
   else
-    # A member that restarted without a leader responds only on its peer port.
+    # No client port answers, so count the members that answer on their peer port. A member that has restarted without a
+    # leader answers only there. If fewer than a quorum answer, there can be no leader.
     for row in "${ENDPOINTS[@]}"; do
       read -r host mode _ _ _ _ peer_url _ <<<"${row}"
       if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
@@ -533,8 +559,23 @@ check_membership() {
   fi
 }
 
-# Checks etcd's alarms and quota. The quorum check misses an alarm, because etcd keeps its leader while rejecting
-# writes.
+# Exports the local member's cluster ID and voting members, so that Prometheus can detect a split brain by comparing the
+# servers. This script cannot compare them itself, because the two clusters may be cut off from each other.
+# The ID alone is not enough, because --force-new-cluster keeps it, and so can a manual snapshot restore. A leader
+# election changes neither value. A member without a leader exports nothing, because it accepts no writes.
+export_cluster_identity() {
+  local IFS=','
+  if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi
+  if [[ -n "${LOCAL_CLUSTER_ID}" ]]; then
+    add_metric etcd_cluster_info 1 'The cluster of the local etcd member, while that member has a leader.' \
+      "etcd_cluster_id=\"${LOCAL_CLUSTER_ID}\",voters=\"${VOTERS[*]}\""
+  else
+    add_check_result "${UNKNOWN}" 'could not read the cluster ID of the local etcd member'
+  fi
+}
+
+# Checks etcd's alarms and quota. During an alarm, etcd rejects writes but keeps its leader, so the quorum check would
+# not notice.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
@@ -562,8 +603,27 @@ check_storage() {
   add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
   PERFORMANCE_DATA+=" quota_used=${percent}%"
   if ((percent >= 80)); then
-    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: defragment it"
   fi
+}
+
+# ==== 19. Backup ======================================================================================================
+# Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
+
+# == bundle-digest.sh
+# Tells which bundle the backup and monitoring scripts came from. This also works for the copies that the timers run.
+
+# Prints the bundle's digest, which is the SHA-256 of its SHA256SUMS. Every host's archive has the same SHA256SUMS, and
+# the review ends with the same digest. Fails if the backup, rehearsal or monitoring script does not match SHA256SUMS,
+# because an edited or partly replaced set of scripts belongs to no bundle.
+get_bundle_digest() {
+  local bundle="${SELF%/*}/.."
+  local checksums line
+  checksums=$(cd -- "${bundle}" && sha256sum SHA256SUMS before/{backup,rehearse,watch}.sh 2>/dev/null) || return
+  while read -r line; do
+    if [[ "${line}" == *'  before/'* && "$(<"${bundle}/SHA256SUMS")" != *"${line}"* ]]; then return 1; fi
+  done <<<"${checksums}"
+  echo "${checksums%% *}"
 }
 
 # ==== 5. State ========================================================================================================
@@ -571,11 +631,11 @@ check_storage() {
 # own directory, $RUN_DIR. Phase 1 stores the restore plan there, and each job leaves a file when it has finished.
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -595,8 +655,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -641,16 +701,16 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
+# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
@@ -666,10 +726,11 @@ get_current_recovery_dir() {
 # it is known to be complete and to belong to this cluster.
 
 # == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
 
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
 is_file_system_responding() {
   local path="$1"
   local status=0 timed_out=124
@@ -681,7 +742,7 @@ is_file_system_responding() {
 
 # == watch/exposure.sh
 # Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
-# from a file that the last rehearsal (the scheduled test restore) has written.
+# from a file that the last rehearsal has written.
 
 check_host_failure_tolerance() {
   local kind name read_only last_copy off_host age
@@ -715,6 +776,8 @@ check_database_failure_tolerance() {
   fi
 }
 
+# Warns about each database in which a lost node could not be rebuilt. The last rehearsal has saved two counts for each
+# database: the blockers, and all problems (the blockers plus mere risks).
 check_node_rebuild_blockers() {
   local database blocking all
   if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
@@ -745,9 +808,9 @@ has_any_file() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Succeeds if an exit status is one that `die` uses (64 to 78), which means that the error has already been printed.
 is_die_exit_status() {
@@ -764,8 +827,8 @@ has_exit_status() {
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -780,6 +843,7 @@ get_modification_time() { describe_file %Ts "$1"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -797,7 +861,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -821,8 +885,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -847,20 +911,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -875,8 +940,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -897,11 +962,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -913,13 +980,14 @@ info() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -938,8 +1006,8 @@ report_error() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -963,13 +1031,13 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -985,13 +1053,12 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -1003,7 +1070,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -1018,10 +1085,11 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Without errexit, so that one failed check does not hide the others.
+# There is no set -e, so that one failed check does not hide the others.
 set -uo pipefail
 printf -v NOW '%(%s)T' -1
-SELF="$0" HOST='' PERFORMANCE_DATA='' HEALTHY_URL=''
+SELF=$(readlink -f -- "$0")
+HOST='' PERFORMANCE_DATA='' HEALTHY_URL='' LOCAL_CLUSTER_ID=''
 declare -a MESSAGES=('' '' '' '') METRIC_NAMES=() VOTERS=() UNKNOWN_MEMBERS=()
 declare -A SAMPLES_OF=() HEALTH=()
 main "$@"

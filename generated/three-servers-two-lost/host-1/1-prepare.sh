@@ -5,10 +5,10 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
-# Runs check.sh, which verifies that quorum is lost and makes a restore plan, and then applies that plan. With --plan,
-# it applies the saved plan instead, once check.sh has confirmed that nothing has changed.
-# The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
-# at any time before phase 4. Phases 2 to 4 have to follow within an hour, and without a reboot.
+# Runs check.sh, which verifies that quorum is lost and makes a restore plan. This script then applies that plan. With
+# --plan, it applies a saved plan instead, once check.sh has confirmed that nothing has changed.
+# The snapshot is verified before anything is stopped. This script can be run again at any time before phase 4. Phases 2
+# to 4 have to follow within an hour, and without a reboot.
 # Cannot be undone: docker swarm init --force-new-cluster, if the Swarm has lost quorum, which restarts every container on this host.
 #
 # Options:
@@ -23,7 +23,7 @@
 #   --retire HOST,HOST   no machine will replace these hosts
 #   --save-plan FILE   save the restore plan instead of applying it, so that it can be approved
 #   --plan FILE   apply exactly this restore plan, which has to be less than an hour old
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
@@ -33,34 +33,35 @@
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
 # Contents. Search for a heading to go there.
-#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
-# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# A ! marks a change that cannot be undone. @function:line says where in this script the change is made.
+# {a,b} stands for each of a and b, and ... stands for further arguments. $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @snapshot_local_etcd_data:8
 #   tag_own_image:
 #       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:9
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
-#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_restored_data_owner:7
 #   force_new_swarm_cluster:  [if the Swarm has no leader]
 #       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @force_new_swarm_cluster:12
-#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:4
 #   stop_old_etcd_member:
 #       docker service scale control-plane_host-1=0  @stop_service:3
 #       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
 #   scale_down_hosts:
-#       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
+#       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:7
 #   stop_database_containers:  [if the Swarm has no leader]
 #       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:13
 #       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:16
@@ -253,29 +254,29 @@ load_saved_plan() {
   require_unexpired_plan 'the check' "${RESTORE[uptime]}" "${fix}"
 }
 
-# Exits unless a second run of check.sh finds the same facts, if time has passed since the restore plan was made.
+# Exits unless a second run of check.sh finds the same facts. Called if time has passed since the restore plan was made.
 require_plan_up_to_date() {
   run_check
   require_same_facts "${SCRATCH}/restore-plan.json" "${SCRATCH}/checked.json"
 }
 
-# Runs check.sh. It leaves the restore plan in the scratch directory as checked.json, and any opened backup in backup/.
+# Runs check.sh, which writes the restore plan to ${SCRATCH}/checked.json and unpacks any backup in ${SCRATCH}/backup.
 run_check() {
   local given
   local -a options=()
   given=$(list_given_options --fenced --identity "${PLAN_FLAGS[@]}")
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   if ! is_dry_run; then options+=(--skip-snapshot); fi
-  if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then options+=(--skip-forecast); fi # only a saved plan shows it
+  if [[ -z "${OPTIONS['--save-plan']:-}" ]]; then options+=(--skip-forecast); fi # show effects only when saving
   rm -rf -- "${SCRATCH:?}/backup"
-  EXIT_HOOKS+=(record_evidence_of_refused_check)
+  EXIT_HOOKS+=(record_leader_seen_by_check)
   run_script_for_phase check.sh --host "${HOST}" "${options[@]}" >&3
   if [[ ! -e "${SCRATCH}/checked.json" ]]; then exit_already_done; fi # check.sh has found nothing to restore
 }
 
-# An exit hook. If check.sh has refused because another server has a leader, saves that evidence of a network partition,
-# so that later runs of check.sh still know of it.
-record_evidence_of_refused_check() {
+# Runs when this script exits. If check.sh has refused because another server has an etcd leader, this saves that fact.
+# It is evidence of a network partition, which later runs of check.sh must take into account.
+record_leader_seen_by_check() {
   if [[ -e "${SCRATCH}/leader-seen" ]]; then record_old_cluster_leader "$(<"${SCRATCH}/leader-seen")"; fi
 }
 
@@ -289,11 +290,11 @@ load_facts_from_restore_plan() {
     STATE_OF["${host}"]="${state}" REVISION_OF["${host}"]="${revision}"
   done
   BACKUP_FILE="${RESTORE[backupFile]:-}" BACKUP_REVISION="${RESTORE[backupRevision]:-0}"
-  if is_planned install-credentials; then require_login "${SCRATCH}/backup"; else require_login "${DATA_DIR}"; fi
+  if is_planned install-credentials; then require_etcd_login "${SCRATCH}/backup"; else require_etcd_login "${DATA_DIR}"; fi
 }
 
-# Saves the restore plan in the recovery's directory. This comes before etcd is stopped: if phase 1 is run again,
-# check.sh can no longer query etcd, and has to take the earlier observations from this file.
+# Saves the restore plan in the recovery's directory, before etcd is stopped. If phase 1 is run again, check.sh can no
+# longer query the stopped etcd, so it reads its earlier results from the saved plan.
 store_restore_plan() {
   local effects
   if is_planned repeat-phase-3; then run rm -f -- "${RUN_DIR}"/{"rewrite.${HOST}",*-"rewrite-on-${HOST}.sh"}.done; fi
@@ -304,6 +305,7 @@ store_restore_plan() {
   record_events "${effects}"
 }
 
+# Records that the recovery has begun, and stops this host's Control Plane with its embedded etcd.
 stop_old_etcd_member() {
   if is_planned create-swarm; then load_docker_info; fi
   require_startable_service
@@ -316,7 +318,7 @@ stop_old_etcd_member() {
 
 record_phase_1_complete() {
   flag_recovery_in_progress "${RUN_DIR##*/}"
-  record_applied_plan
+  save_phase_1_checkpoint
 }
 
 # ---- functions
@@ -332,10 +334,9 @@ record_phase_1_complete() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
-# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
-# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
-# only when they are met.
+# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
+# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
+# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -353,8 +354,8 @@ show_planned_changes() {
   done
 }
 
-# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
-# yet is printed by its name. The text is never run as shell code.
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -371,16 +372,16 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -415,19 +416,19 @@ prepare_snapshot() {
     revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
     if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_of_unusable_data "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
-  # The restore plan has both steps if check.sh could not tell whether this host's data or the backup is newer. Use the
-  # one with the higher revision.
+  # Use the backup if its revision is higher. The restore plan includes both this host's data and a backup when check.sh
+  # could not tell which is newer.
   if is_planned take-backup && ((BACKUP_REVISION > revision)); then
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
-  # the same script need not verify the checksum again.
+  # Let a restore in this script skip the checksum if it has just been computed. That is the case for a snapshot of this
+  # host's data, and for a snapshot from an archive.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
   if is_planned save-snapshot; then
-    backups=$(list_backups_in_plan)
+    backups=$(list_backups_in_restore_plan)
     if [[ -z "${RESTORE[--from]:-}" ]]; then require_no_newer_backup "${revision}" "${backups}"; fi
     report_possible_etcd_data_loss "${revision}"
   fi
@@ -444,7 +445,8 @@ prepare_snapshot() {
 
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
-list_backups_in_plan() {
+# Prints the revision, creation time and path of each local backup that the restore plan lists.
+list_backups_in_restore_plan() {
   jq -r '.facts.backups[] | "\(.revision // "unknown")\t\(.created // "unknown")\t\(.path)"' "${SCRATCH}/restore-plan.json"
 }
 
@@ -453,15 +455,15 @@ list_backups_in_plan() {
 die_of_unusable_data() {
   local problem="$1"
   local backups
-  backups=$(list_backups_in_plan)
+  backups=$(list_backups_in_restore_plan)
   die_offering_backups "${problem}" "${backups}" "${RESTORE[fileRevision]:-}"
 }
 
 # == own-data.sh
 
 # Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
-# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
-# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
+# one-member etcd applies the write-ahead log to a copy of the data. This function then appends a SHA-256 to the
+# resulting database file, which makes it a snapshot. That is much faster than "etcdctl snapshot save".
 snapshot_local_etcd_data() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -479,8 +481,8 @@ snapshot_local_etcd_data() {
   run rm -rf -- "${copy:?}"
 }
 
-# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
-# sends itself SIGTERM again, so status 143 also means success.
+# Stops the temporary etcd cleanly, so that it flushes every change to the database file. Status 143 also means success,
+# because etcd ends a clean shutdown by sending itself SIGTERM.
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
@@ -505,8 +507,8 @@ append_checksum() {
     && flush_to_disk "${file}"
 }
 
-# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
-# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
+# Copies etcd/, and retries if the data changed during the copy. etcd need not be stopped for this: without a leader, it
+# writes only when it restarts. Sets COPIED_DIGEST to the digest of the copied data.
 copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
@@ -522,9 +524,9 @@ copy_leaderless_etcd_data() {
     "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
 }
 
-# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
-# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
-# Any other failure ends the script.
+# Prepares another attempt after the temporary etcd has failed to start. After a power cut, etcd's database file can be
+# older than its newest Raft snapshot, which etcd refuses. This renames that snapshot in the copied data, so that etcd
+# replays its write-ahead log instead. Any other kind of failure ends the script.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -538,8 +540,8 @@ skip_newest_raft_snapshot() {
   run mv -- "${newest}" "${newest}.aside"
 }
 
-# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
-# for the voting members, so this reads the Control Plane's host records from the temporary etcd.
+# Exits if the Control Plane's host records in the temporary etcd include a server that the inventory lacks. The
+# preflight checks cannot find such a server while this host's etcd is down.
 require_etcd_servers_in_inventory() {
   local root keys key host mode
   root=$(get_etcd_key_prefix)
@@ -554,9 +556,9 @@ require_etcd_servers_in_inventory() {
   done
 }
 
-# Exits if etcd has raised a CORRUPT alarm about this host's data. This must be checked before the restore, which
-# changes the member ID that an alarm names, and before phase 3 disarms all alarms. An alarm that names no member
-# applies to every server equally, so the operator may override it with --from.
+# Exits if etcd has raised a CORRUPT alarm about this host's data. The check must come before the restore, which changes
+# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID casts doubt on
+# every server equally, so the operator may override it with --from.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -620,7 +622,8 @@ get_original_data_dir() {
   if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+# Sets the owner of a restored directory. If the inventory names no owner, copies the owner, mode and SELinux label from
+# the original etcd directory.
 set_restored_data_owner() {
   local directory="$1"
   local original
@@ -663,8 +666,8 @@ get_stop_command() {
   fi
 }
 
-# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
-# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
+# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. This repeats a
+# preflight check, because that check is skipped while the Swarm has no leader.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -686,8 +689,8 @@ require_container_matches_inventory() {
   require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
-# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
-# that parent, the inventory's path is still mounted, but may contain an old copy.
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
 require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
@@ -703,7 +706,7 @@ require_data_dir_matches_inventory() {
   fi
 }
 
-# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
 require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -734,6 +737,7 @@ get_config_path() {
   map_container_paths "${mounts}" <<<"${path}"
 }
 
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
 has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
@@ -753,8 +757,8 @@ stop_service() {
   kill_containers
 }
 
-# Prints `stopped` if the service has no scheduled task, and otherwise scales it to 0 again. Swarm can miss a scale-down
-# that arrives while it is replacing a task, and would then start the new task 5 s later.
+# Prints `stopped` if the service has no scheduled task. Otherwise scales the service to 0 again, because Swarm can miss
+# a scale-down while it is replacing a task. Swarm would then start the new task 5 s later.
 cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -766,7 +770,7 @@ cancel_pending_swarm_tasks() {
   fi
 }
 
-# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+# Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
 kill_containers() {
   local containers id
   containers=$(get_containers)
@@ -787,14 +791,14 @@ flag_recovery_in_progress() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
-# exit status for them.
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
+# recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -825,11 +829,13 @@ docker_once() { with_timeout 30 'docker' "$@"; }
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
+# Prints the IDs of the running containers of this host's Control Plane.
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
@@ -857,13 +863,14 @@ probe_swarm_leader() {
 }
 
 # == swarm/repetition.sh
-# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
-# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
-# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
-# checked here fail when they are repeated.
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
+#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
 
-# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
-# timeout, comparing the spec shows whether the update has taken effect.
+# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
+# update has taken effect. For any other Docker command, prints nothing.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -871,8 +878,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
-# again.
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -895,7 +902,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -943,11 +950,12 @@ start_temporary_etcd() {
     'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
   fi
   [[ "${LAST_STATE}" == 'ready' ]]
 }
 
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
 probe_temporary_etcd() {
   local error
   if [[ ! -d "/proc/${ETCD_PID}" ]]; then
@@ -991,12 +999,12 @@ require_etcd_error_about_data() {
       'check free -m, df and ulimit -a, then run this script again. This does not mean that the data is damaged'
   elif is_permission_or_io_error "${failure}" || [[ ! "${failure,,}" =~ ${files}|${damage} ]]; then
     die 75 "the temporary etcd failed: ${failure}" \
-      'correct the cause, then run this script again. Only if the cause is the data, see damaged-data.md'
+      'correct the cause, then run this script again. If the error is about damaged data, see damaged-data.md'
   fi
 }
 
-# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
-# connected, etcd takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
+# because it is built to survive crashes.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -1011,16 +1019,16 @@ get_snapshot_revision() {
   jq -ne 'input.revision | numbers' <<<"${report}"
 }
 
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
+# Restores a snapshot as a new cluster whose only member is this host. A random cluster token makes the cluster ID
+# differ from that of every earlier restore, even on a rebuilt machine.
 restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
-  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
-  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
+  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -1029,10 +1037,11 @@ restore_snapshot() {
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1060,8 +1069,8 @@ get_members() {
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1072,7 +1081,7 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
 get_control_plane_etcd_value() {
   local key="$1"
   local root
@@ -1092,9 +1101,10 @@ get_control_plane_etcd_value() {
 #
 # Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
 # not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
+# Rule: a recovery proceeds only if all of these are true:
+# - No server has a leader, and too few voting members can run to elect one.
+# - The operator confirms that every unreachable server is fenced.
+# - No running server has newer data than the data to be restored.
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
@@ -1117,7 +1127,7 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
@@ -1139,8 +1149,8 @@ get_decimal_member_id() {
   [[ -n "${id}" ]] && printf '%u\n' "0x${id}"
 }
 
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. If `member` is empty
-# (unknown), any CORRUPT alarm counts.
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
+# ID is unknown (empty), any CORRUPT alarm counts.
 may_member_be_corrupt() {
   local member="$1" alarms="$2"
   local alarm
@@ -1161,8 +1171,8 @@ may_member_be_corrupt() {
 # Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
 # snapshot is a backup too, but contains no certificates or configuration.
 
-# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
-# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+# Prints etcdutl's report on a snapshot, or etcdutl's error message if the snapshot is damaged. A crash counts as damage
+# too, because a damaged page can make etcd's database library panic or read beyond the end of the file.
 get_snapshot_status() {
   local file="$1"
   local header='invalid database|file size too small|checksum error|version mismatch'
@@ -1176,8 +1186,8 @@ get_snapshot_status() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1202,8 +1212,8 @@ is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
-# superseded, so they can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already exists. Marks all earlier recoveries on this host as
+# superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
@@ -1224,8 +1234,8 @@ create_recovery_dir() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1256,10 +1266,12 @@ get_other_servers_in_state() {
 # ==== 9. Restore ======================================================================================================
 
 # == backups.sh
-# Compares this host's etcd data with its backups. `backups` is the output of list_backups, highest revision first.
+# Compares this host's etcd data with its backups. The argument `backups` is the output of list_backups, highest
+# revision first.
 
-# Exits if a backup on this host has a higher revision than the data to restore, as after a disk was restored from an
-# image. That backup is not chosen automatically, because it could come from a recovery that was rolled back.
+# Exits if a backup on this host has a higher revision than the data to restore. That happens, for example, after a disk
+# was restored from an image. The operator has to choose, because the backup could be from a recovery that was rolled
+# back.
 require_no_newer_backup() {
   local restored="$1" backups="$2"
   local revision created path age
@@ -1291,26 +1303,26 @@ has_image() {
 
 # Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
 # on a Swarm worker.
-probe_own_image() {
+probe_control_plane_image() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
-# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
-# only a warning, because most hosts have a registry.
+# Tags the Control Plane's image on this machine, so that its service can start without a registry. Such a service asks
+# for NAME:TAG, but Docker knows an image that Swarm has pulled only by its digest. A failure only causes a warning,
+# because most hosts have a registry.
 tag_own_image() {
   local image
-  if image=$(retry_once probe_own_image); then
+  if image=$(retry_once probe_control_plane_image); then
     tag_image "${image}"
   else
-    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+    warn "could not check that the image of ${SERVICE} has its tag. Without a registry, the service needs that tag to start: see no-registry.md"
   fi
 }
 
-# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
-# because the operator may have pulled that image for an upgrade.
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If NAME:TAG already points to another image, warns and leaves the
+# tag alone: the operator may have pulled that image for an upgrade.
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
@@ -1328,7 +1340,7 @@ tag_image() {
   pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
   tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
   if [[ "${pinned_id}" != "${tagged_id}" ]]; then
-    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change the version of the Control Plane. Unless you are upgrading, run: docker tag ${image} ${tag}"
   fi
 }
 
@@ -1346,7 +1358,7 @@ has_tag() {
 
 # == restore.sh
 
-# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+# Restores the snapshot into RUN_DIR/new. That directory gets its name only once the data is complete and on disk.
 stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"
@@ -1364,9 +1376,9 @@ stage_restored_data() {
 # Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
-# may have restored quorum. If this host's etcd does not say, exits if any fenced server is back, because a leader would
-# need one of them.
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
+# restored quorum meanwhile. If the local etcd does not answer, this exits as soon as any fenced server is back, because
+# quorum would need such a server.
 require_local_etcd_still_leaderless() {
   local has_leader absent host listening
   local -a peer_urls=()
@@ -1419,13 +1431,13 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
-  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
+  # If --force-new-cluster has failed, the Swarm's leader may be a host where another operator is running a recovery.
+  # Check for such a recovery, because this script would otherwise stop that host's Control Plane.
   if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
-# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
-# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
+# Kills the connections to the Swarm's manager port. Otherwise Docker would wait 8 s for the lost Swarm nodes to
+# disconnect. The surviving nodes reconnect. A failure is ignored: this only saves time, and some kernels cannot do it.
 close_manager_connections() {
   local docker_root="$1"
   local port
@@ -1435,20 +1447,20 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# Shuts down each Postgres on this host. After --force-new-cluster, Docker gives each container 10 s to stop. Without
-# etcd, Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and
-# lets Swarm's restart delay elapse during phases 2 to 4.
+# Shuts down each Postgres on this host cleanly, to avoid crash recovery. Otherwise Postgres is usually killed: after
+# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping the
+# containers early also lets Swarm's restart delay pass during phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   query_each_in_parallel "${containers}" stop_database_container
 }
 
-# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
-# container. The wait is short, because the other databases are down meanwhile.
-# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
-# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
-# and a primary that has written its shutdown checkpoint has no WAL to replay.
+# Stops Postgres, and then kills its container. If Postgres may still be running, the container is left for Docker to
+# stop. This waits only briefly, because the other databases are down meanwhile.
+# A fast shutdown can hang, so after 1 s this switches to immediate mode in two cases where that costs little:
+#   - A replica hangs while it looks up its lost primary. It will only replay WAL from its last restartpoint.
+#   - A primary hangs while it archives WAL. If it has written its shutdown checkpoint, it has no WAL to replay.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
@@ -1467,9 +1479,9 @@ stop_database_container() {
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
 # those on other hosts for up to 90 s.
 #
-# That command restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try
-# to reconnect only once a minute to a node that has left, but every second to one that has just stopped answering. So a
-# routing rule drops the announcement.
+# That command restarts Docker's network agent, which announces by gossip that it is leaving. After that announcement,
+# the other Swarm nodes try to reconnect only once a minute. Without it, they try every second. So these functions block
+# the announcement with a temporary routing rule.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
@@ -1490,6 +1502,7 @@ has_port_routing_rule_support() {
   ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
+# Removes the routing rule that mute_gossip has added, so that Docker's gossip reaches the other Swarm nodes again.
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
   # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
@@ -1497,8 +1510,8 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
-# earlier script that was killed may have left the rule behind.
+# Succeeds if the routing rule that drops Docker's gossip is in place. Asks the kernel even if this script has not added
+# the rule, because a killed script may have left it behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
@@ -1538,8 +1551,8 @@ map_container_paths() {
 
 # == swarm/power-cut.sh
 
-# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
-# Swarm would not start the service here. Takes the output of "docker service inspect".
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
 require_placement_matches_host() {
   local service="$1"
   local constraints
@@ -1566,7 +1579,7 @@ require_hostname_constraints_met() {
 
 # == swarm/start-guard.sh
 
-# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+# Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)
@@ -1575,6 +1588,7 @@ get_deployed_hosts() {
   done
 }
 
+# Stops the Control Planes of the given hosts, by scaling their Swarm services to 0.
 scale_down_hosts() {
   local deployed host
   local -a scales=()
@@ -1587,10 +1601,11 @@ scale_down_hosts() {
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
-# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
-# use those to verify that nothing has changed since.
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
 
-record_applied_plan() {
+# Saves what phases 2 to 4 check later: the restore plan's checksum, the uptime, and the original data's digest.
+save_phase_1_checkpoint() {
   local original digest uptime
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
@@ -1625,7 +1640,7 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless the file for --save-plan, if that is given, can be created, is empty, or is an earlier restore plan.
+# Exits unless --save-plan can write its file without destroying anything but an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
@@ -1648,8 +1663,8 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
-# `event` says what happened at that uptime, for the error message.
+# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
+# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1669,17 +1684,17 @@ exit_already_done() {
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
-# named after the ID of the plan that began it, so this sets PLAN to that ID.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
+# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -1690,11 +1705,11 @@ use_plan_id_of_current_recovery() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1714,8 +1729,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1760,16 +1775,16 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
+# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
@@ -1787,6 +1802,7 @@ is_recovery_in_state() {
   is_one_of "${state}" "$@"
 }
 
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
@@ -1800,7 +1816,8 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == read-restore-plan.jq
 
-# Reads a restore plan. Prints it without its checksum, and then a line NAME VALUE for each field that the phases use.
+# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
+# checksum. Then prints a line NAME VALUE for each field that the phases use.
 jq_read_restore_plan() {
   jq '
     [inputs] | select(length == 1)[0]
@@ -1815,7 +1832,7 @@ jq_read_restore_plan() {
 
 # == phases.sh
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
 # shellcheck disable=SC2034  # no script reads all of these
 load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
@@ -1827,9 +1844,9 @@ load_phase_1_checkpoint() {
 
 # == guards.sh
 
-# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
-# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
-# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
+# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
+# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1838,7 +1855,7 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Exits unless a second run of check.sh has observed the same facts as the first. The arguments are their restore plans.
+# Exits unless two runs of check.sh have found the same situation. The arguments are the restore plans of both runs.
 require_same_facts() {
   local old_plan="$1" new_plan="$2"
   local change
@@ -1857,9 +1874,8 @@ exit_for_stale_plan() {
 # == fencing.sh
 # No probe can tell a server that is off from one behind a network partition, so the operator has to say which it is.
 
-# Exits unless the operator confirms that each unreachable server is off. A saved restore plan lists those servers, but
-# does not count as confirmation, because one may have been switched on since. Sets HAS_WAITED if the operator had to be
-# asked.
+# Exits unless the operator confirms that each unreachable server is off. A saved restore plan is no confirmation,
+# because a server may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host
   local -a unconfirmed=()
@@ -1878,8 +1894,8 @@ require_fencing() {
   fi
 }
 
-# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
-# Several servers in one zone are confirmed together, by the name of that zone.
+# Asks the operator to confirm that each given server is off, by typing the server's name. Exits if the operator
+# declines. Servers that share a zone are confirmed together, by typing the zone's name.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local groups group name host machines verb pronoun question
@@ -1903,11 +1919,11 @@ confirm_fencing() {
 # ==== 4. Service ======================================================================================================
 
 # == zones.sh
-# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from the
-# bundle's plan.json, because they are only labels, and changing one must not change a reviewed script.
+# Groups hosts by zone, so that the operator answers one question for each lost zone. The zones are read from plan.json
+# at run time, so that renaming a zone does not change any reviewed script.
 
-# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Several hosts in one zone form a group with
-# the zone's name. Any other host is a group by itself, with its own name, which never equals a zone's. Without
+# Groups hosts for a prompt, and prints a line NAME HOST... for each group. Hosts that share a zone form a group named
+# after the zone. Every other host forms its own group, named after the host. (No host has a zone's name.) Without
 # plan.json, no host has a zone.
 group_hosts_by_zone() {
   local hosts="$1"
@@ -1918,8 +1934,8 @@ group_hosts_by_zone() {
 
 # == group-by-zone.jq
 
-# Reads plan.json, if there is one, and groups the space-separated $hosts by zone: see group_hosts_by_zone. The groups
-# are in the order of their first hosts.
+# Groups the space-separated $hosts by zone, for group_hosts_by_zone. Reads the zones from plan.json, if that
+# exists. The groups are ordered by the position of their first host in $hosts.
 jq_group_by_zone() {
   jq '
     ([inputs.cluster.hosts[] | {(.id): .zone}] | add) as $zone_of
@@ -1931,8 +1947,9 @@ jq_group_by_zone() {
 
 # == compare-facts.jq
 
-# Reads two restore plans, and describes the first observed fact in which they differ. Times are ignored. So are the
-# databases: they only serve to predict the outcome, and come from etcd data whose revision is already compared.
+# Reads two restore plans, and describes the first difference in what check.sh found on the hosts. Ignores
+# times. Also ignores the databases, which only serve to predict the outcome. They come from the etcd data, so
+# comparing its revision is enough.
 jq_compare_facts() {
   jq '
     def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
@@ -1951,9 +1968,9 @@ jq_compare_facts() {
 
 # == credentials.sh
 
-# Exits unless the etcd credentials in a directory can be read. Exports them for etcdctl. Unlike require_credentials,
-# this does not validate them, because check.sh or the previous phase has just done that.
-require_login() {
+# Exits unless the etcd credentials in a directory can be read. Exports the credentials for etcdctl. Unlike
+# require_credentials, this does not validate them, because check.sh or the previous phase has just done so.
+require_etcd_login() {
   local directory="$1"
   if ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" 'run bash recover.sh'
@@ -1978,9 +1995,8 @@ load_credentials() {
 
 # == new-addresses.sh
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1988,7 +2004,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2044,6 +2060,7 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
 record_new_addresses() {
   local moves
   if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
@@ -2070,8 +2087,8 @@ list_address_changes() {
 die_offering_backups() {
   local problem="$1" backups="$2" file_revision="$3"
   local revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db"
-  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
-  # any backup.
+  # etcd's database file is usually newer than any backup: without the write-ahead log, it lacks only the last few
+  # changes.
   if [[ -n "${file_revision}" ]]; then
     info "Database file: revision ${file_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
@@ -2105,8 +2122,8 @@ die_offering_backups() {
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
-# parallel jobs may each start a child.
+# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
+# apart.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -2132,17 +2149,17 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
-# that a backup is extracted, and the operator is asked for its key, only once.
+# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
+# is extracted only once, and the operator enters its key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
+# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
 run_rare_step() {
   local name="$1" step="$2"
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
-# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -2178,9 +2195,8 @@ write_file() {
 }
 
 # == effects.sh
-# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
-# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
-# that the operator has not confirmed.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
+# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
 
 # Exits because something has changed since the operator confirmed. recover.sh then repeats the dry run, and asks again.
 exit_to_confirm_again() {
@@ -2190,9 +2206,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
+# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
+# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2214,8 +2229,8 @@ print_dry_run_detail() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -2231,8 +2246,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
-# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
+# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
+# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -2240,7 +2255,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
+  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
@@ -2264,9 +2279,9 @@ report_data_loss() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -2301,7 +2316,7 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
 # Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
@@ -2317,10 +2332,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2345,8 +2360,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -2357,15 +2371,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -2374,7 +2388,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -2383,7 +2397,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -2394,8 +2408,8 @@ take_lock() {
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -2417,9 +2431,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already started it. The process
-# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
-# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
+# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
+# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -2432,8 +2446,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
-# working directory in /proc, which disappears as soon as it exits.
+# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
+# at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -2442,8 +2456,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
-# prompting process, so that the script releases its lock.
+# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
+# process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -2462,6 +2476,7 @@ print_still_working_notices() {
   done
 }
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -2479,7 +2494,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -2503,8 +2518,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -2529,20 +2544,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -2577,8 +2593,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2596,8 +2612,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -2612,7 +2628,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -2626,8 +2642,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -2638,10 +2654,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2676,6 +2691,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -2702,7 +2718,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+# Prints those of the given flags that this script was called with, and their values, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -2712,7 +2728,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+# Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -2725,11 +2741,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -2738,14 +2756,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -2764,6 +2782,7 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
@@ -2778,8 +2797,8 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
-# prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
+# Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
+# the option was given, or if recover.sh cannot prompt. The caller then reports the problem as an error.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -2788,15 +2807,14 @@ exit_to_prompt_for_option() {
   exit 78
 }
 
-# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
-# advice.
+# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -2814,10 +2832,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
-# termination of another as a failure.
+# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
+# another's termination as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -2859,8 +2877,8 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -2868,7 +2886,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -2892,8 +2910,8 @@ is_answer_no() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -2917,14 +2935,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -2936,7 +2954,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -2952,8 +2970,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -2962,10 +2980,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -2977,7 +2994,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -2986,21 +3003,21 @@ with_timeout() {
   return "${status}"
 }
 
-# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
 wait_for_process() {
   local seconds="$1" pid="$2"
   with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -3019,14 +3036,14 @@ poll_until() {
   done
 }
 
-# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
-# error that tells the operator what to do if waiting longer does not help.
+# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
+# the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -3039,7 +3056,7 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Prints the uptime at which a wait of that many seconds ends.
+# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
 get_deadline() {
   local seconds="$1"
   local now
@@ -3083,8 +3100,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -3102,6 +3119,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -3173,8 +3191,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
-# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
+# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
 step() {
   local title line
   local -a plan
@@ -3182,16 +3200,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
-  # screen it could be confused with the numbers of the scripts.
+  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
+  # number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
-    # an action that may not be needed, and the step reports the action itself if it happens.
+    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
+    # needed. The step reports the action itself if it happens.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -3222,8 +3240,8 @@ print_title() {
   fi
 }
 
-# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
-# is skipped if the previous script has already printed the same one.
+# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
+# previous script had a different title.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -3235,8 +3253,8 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
-# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
+# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
+# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
 assess_planned_effects() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
@@ -3263,6 +3281,7 @@ move_log_to_disk() {
   flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
 }
 
+# Records the script's errors, its exit status and its number of changes as events.
 end_run() {
   local status="$1"
   local changes errors
@@ -3293,7 +3312,7 @@ begin_run() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
-  find_terminal_relay
+  find_sudo_process
   start_heartbeat
   SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
@@ -3329,13 +3348,14 @@ report_failed_command() {
   report_failed_read "${status}" "${line}"
 }
 
+# Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
 report_interrupt() {
   local status="$1"
   advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
-# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+# Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
 clean_up() {
   local status="$1"
   local hook
@@ -3354,8 +3374,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
-# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
+# killed, a tool that it left running still keeps a new run from starting.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")

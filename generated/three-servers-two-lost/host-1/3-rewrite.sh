@@ -11,7 +11,7 @@
 # Options:
 #   --apply   make the changes
 #   --changes   only list the changes that this script can make
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
@@ -21,16 +21,17 @@
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
 # Contents. Search for a heading to go there.
-#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
-# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# A ! marks a change that cannot be undone. @function:line says where in this script the change is made.
+# {a,b} stands for each of a and b, and ... stands for further arguments. $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_etcd:
 #       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:4
 #       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:10
@@ -41,7 +42,7 @@
 #   invalidate_auth_tokens:  [if a database or a client host may have kept running]
 #       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:8
 #   stop_restored_etcd:
-#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:6
+#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_restored_data_owner:7
 #   ONLY ON RARER PATHS
 #   start_restored_etcd:
 #       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:10
@@ -169,15 +170,15 @@ start_restored_etcd() {
   require_sole_voting_member
   clear_alarms
   # The snapshot may contain the ID of an earlier recovery. Delete that ID, so that returning hosts do not mistake it
-  # for this recovery.
+  # for the ID of this recovery.
   # Change: etcdctl del plan-recovery (our own key, in the Control Plane's etcd)
   run etcdctl_timed del plan-recovery
 }
 
-# Makes running etcd clients, such as Patroni, log in again. An old auth token contains a raft index that the restored
-# etcd may take months to reach. etcd waits for that index instead of rejecting the token, which leaves databases
-# read-only. An etcd that uses JWT tokens rejects the old tokens at once, so this function runs such an etcd for a short
-# time. That etcd listens on all interfaces, like the Control Plane's.
+# Makes running etcd clients, such as Patroni, log in again. Otherwise databases would stay read-only: an old auth token
+# contains a raft index, and etcd waits for that index instead of rejecting the token. The restored etcd may take months
+# to reach the index. An etcd that uses JWT tokens rejects the old tokens at once, so this function briefly runs such an
+# etcd. That etcd listens on all interfaces, like the Control Plane's.
 invalidate_auth_tokens() {
   stop_temporary_etcd
   head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
@@ -234,10 +235,9 @@ stop_restored_etcd() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
-# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
-# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
-# only when they are met.
+# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
+# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
+# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -255,8 +255,8 @@ show_planned_changes() {
   done
 }
 
-# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
-# yet is printed by its name. The text is never run as shell code.
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -273,16 +273,16 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -329,11 +329,12 @@ start_temporary_etcd() {
     'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+      "use a backup archive of ${HOST}, which has both the data and its password: bash recover.sh --from FILE"
   fi
   [[ "${LAST_STATE}" == 'ready' ]]
 }
 
+# Prints the state of the temporary etcd: starting, ready, exited, or denied (it rejects the password).
 probe_temporary_etcd() {
   local error
   if [[ ! -d "/proc/${ETCD_PID}" ]]; then
@@ -364,8 +365,8 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
-# connected, etcd takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL, because SIGTERM takes 7 s while watchers are connected. Killing etcd is safe,
+# because it is built to survive crashes.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -375,10 +376,11 @@ stop_temporary_etcd() {
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -406,6 +408,7 @@ get_members() {
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
+# Prints the names of etcd's voting members.
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 require_sole_voting_member() {
@@ -417,8 +420,8 @@ require_sole_voting_member() {
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -437,9 +440,9 @@ get_etcd_key_prefix() {
 
 # == snapshot.sh
 
-# Refuses a restored backup that contains a CORRUPT alarm about the member from which it was taken. Only a running etcd
-# can list the alarms, so phase 3 makes this check. A bare snapshot, or an archive of an earlier release, does not say
-# which member that was, so any such alarm counts.
+# Refuses a restored backup if etcd had raised a CORRUPT alarm about the member that was backed up. The check waits
+# until phase 3, because only a running etcd can list alarms. Bare snapshots and archives of earlier releases do not
+# record their member, so for them every CORRUPT alarm counts.
 require_restored_backup_not_corrupt() {
   local alarms="$1"
   local source member=''
@@ -458,8 +461,8 @@ require_restored_backup_not_corrupt() {
 # etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
 # names none if etcd cannot tell which member is wrong.
 
-# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about this member. If `member` is empty
-# (unknown), any CORRUPT alarm counts.
+# Succeeds if the output of "etcdctl alarm list" has a CORRUPT alarm that may be about the given member. If the member's
+# ID is unknown (empty), any CORRUPT alarm counts.
 may_member_be_corrupt() {
   local member="$1" alarms="$2"
   local alarm
@@ -489,9 +492,9 @@ may_member_be_corrupt() {
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Holds the nodes with replicas that the restore plan considers unsafe to promote. If the plan's rule is `hold-all`,
-# that is all of them. If it is `keep-primaries`, a node is held unless the plan lists its primary's host as still
-# running.
+# Holds each node with replicas in which a promotion would be unsafe. The restore plan's rule decides which nodes:
+#   hold-all         every node with replicas
+#   keep-primaries   the same, except where the restore plan lists the primary's host as still running
 block_unsafe_promotions() {
   local nodes node leader_host lost_hosts="${RESTORE[lostHosts]:-}"
   lost_hosts="${lost_hosts// /,}"
@@ -519,9 +522,9 @@ record_restored_leaders() {
 }
 
 # Holds a node: blocks every promotion in it, by setting its Patroni leader key to a member that does not exist. Also
-# records which hosts are fenced, so that a replica that has caught up can later be promoted without waiting for them,
-# as in an ordinary failover. If Patroni is paused, no host is recorded as fenced: a paused Patroni does not demote its
-# primary, so only the operator can confirm that the primary is gone.
+# records which hosts are fenced, so that an up-to-date replica can later be promoted without waiting for those hosts.
+# If Patroni is paused, no host is recorded as fenced. A paused Patroni does not demote its primary, so only the
+# operator can confirm that the primary is gone.
 block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -544,8 +547,7 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
-# Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
-# etcd is down.
+# Records in a local file that a node is held, so that triage.sh and watch.sh can report the hold even without etcd.
 write_promotion_hold_file() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
@@ -566,10 +568,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -598,11 +600,10 @@ get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes 
 
 # == decode-records.jq
 
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -616,6 +617,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
+    # added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -627,9 +630,10 @@ jq_decode_records() {
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. If a commit
-#                 needs only some of the standbys (quorum mode), any one may lack it, so only the primary is listed
-#   instances     its instances. Those with is_registered have a Patroni member key, so their Patroni can take the lead
+#   synchronous   with synchronous_mode, the instances that are sure to have every acknowledged commit. In quorum mode,
+#                 any one standby may lack a commit, so only the primary is listed
+#   instances     the node's instances. `is_registered` means that an instance has a Patroni member key, and so could
+#                 become the leader
 jq_list_replicated_nodes() {
   jq '
     . as {$instances, $holds, patroni: $keys}
@@ -674,17 +678,17 @@ is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves `record` in etcd, which is
-# {timeline, position, history} and says where the WAL of the node's primary ends. Before the instance may rejoin, its
-# own WAL is checked for commits beyond that point.
+# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves in etcd where the WAL of
+# the node's primary ends, from the argument `record`: {timeline, position, history}. Before the instance may rejoin,
+# its own WAL is checked for commits beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # An instance that lacks its etcd role is already quarantined. Keep the WAL position that was saved then: it is lower,
-  # so the later search for commits that the primary lacks covers more WAL.
+  # An instance without its etcd role is already quarantined, so keep the WAL position that was saved the first time.
+  # That position is lower, so the later check for extra commits reads more of the instance's WAL.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -705,9 +709,9 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# For a node whose primary has survived, quarantines the replicas that are on lost hosts. This is a precaution: if a
-# partition cut this host off before the other servers failed, one of those replicas may have been promoted, and the
-# restored etcd data would not show that.
+# Quarantines the replicas on lost hosts, for a node whose primary has survived. This is a precaution against a network
+# partition that cut this host off before the other servers failed. One of those replicas may then have been promoted,
+# and the restored etcd data would not show it.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -722,7 +726,8 @@ quarantine_lost_replicas() {
 # == set-aside.sh
 # A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+# Sets the owner of a restored directory. If the inventory names no owner, copies the owner, mode and SELinux label from
+# the original etcd directory.
 set_restored_data_owner() {
   local directory="$1"
   local original
@@ -742,8 +747,8 @@ set_restored_data_owner() {
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
-# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
-# use those to verify that nothing has changed since.
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
@@ -754,7 +759,7 @@ continue_current_recovery() {
   if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
     die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
-    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
     die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
   fi
@@ -763,7 +768,7 @@ continue_current_recovery() {
   require_matching_recovery_number
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
 # shellcheck disable=SC2034  # no script reads all of these
 load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
@@ -793,8 +798,8 @@ require_previous_phase() {
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -806,21 +811,22 @@ exit_already_done() {
   exit 0
 }
 
+# Exits successfully if this script has already finished for its target host, in the current recovery.
 exit_if_done() {
   if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
-# named after the ID of the plan that began it, so this sets PLAN to that ID.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
+# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -830,7 +836,7 @@ use_plan_id_of_current_recovery() {
   fi
 }
 
-# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
   use_plan_id_of_current_recovery
@@ -842,14 +848,15 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
-# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
+# this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
   use_plan_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
+# Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
@@ -858,11 +865,11 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -882,8 +889,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -928,16 +935,16 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
+# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
@@ -955,6 +962,7 @@ is_recovery_in_state() {
   is_one_of "${state}" "$@"
 }
 
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
@@ -983,8 +991,8 @@ require_host_and_etcd_credentials() {
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
-# for etcdctl.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1008,10 +1016,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1033,7 +1041,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -1067,19 +1075,20 @@ require_expected_host_and_tools() {
   require_machine_id
 }
 
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
 require_host_address() {
   local translation
   if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
     translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
   fi
   require_hairpin_nat
 }
 
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
+# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1087,12 +1096,13 @@ require_machine_id() {
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
 # == swarm/service.sh
 
+# Exits if Docker, which runs the Control Plane, is not installed.
 require_service_manager() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
@@ -1116,8 +1126,8 @@ require_service_stopped() {
   fi
 }
 
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -1135,9 +1145,8 @@ probe_remote_service() {
 # ==== 2. Addresses ====================================================================================================
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
 
 list_nat_addresses() {
   local address
@@ -1161,14 +1170,15 @@ is_own_address() {
   return 1
 }
 
+# Prints how to declare that an address reaches this machine through NAT.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
+# on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1190,8 +1200,8 @@ require_hairpin_nat() {
 # Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
-# is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
+# Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
+# data is unchanged, and nobody else is recovering. Loads the restore plan that phase 1 has applied.
 require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -1201,7 +1211,7 @@ require_restore_plan_still_valid() {
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
   addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+    die 78 "the changed host addresses differ between this run (${addresses:-none}) and phase 1 (${RESTORE[addresses]:-none})" "${fix}"
   fi
   require_service_stopped
   original=$(get_original_data_dir)
@@ -1212,8 +1222,8 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
-# database in the meantime.
+# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on this data
+# meanwhile.
 lock_etcd_database() {
   local file="$1"
   local descriptor
@@ -1224,8 +1234,8 @@ lock_etcd_database() {
   fi
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Otherwise
-# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Someone else may
+# have stopped a missing server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
   for host in ${RESTORE[survivors]:-}; do
@@ -1237,15 +1247,16 @@ require_no_concurrent_recovery() {
   done
 }
 
+# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
 probe_surviving_server() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back. A phase that does not expose the restored data to other
-# hosts waits only 0.3 s for a connection, because databases are down meanwhile. That is too short for TCP to retransmit
-# a lost packet, so the other phases use the default timeout.
+# repeats this check, because a fenced host may have come back. The argument is the connection timeout. Phases pass 0.3
+# s to keep the outage short, except when they expose the restored data to other hosts. They then use the default, which
+# lets TCP resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
@@ -1261,9 +1272,9 @@ require_no_other_cluster() {
   fi
 }
 
-# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
-# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
-# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
+# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
+# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1272,8 +1283,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
-# without this host (see record_old_cluster_leader), and the data has not advanced since.
+# Succeeds if the restore plan is wrong to treat this host's etcd data as current. The evidence is that the old cluster
+# was seen with a leader (see record_old_cluster_leader), and this host's revision has not advanced since.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -1307,8 +1318,8 @@ is_planned() {
   is_listed "${step}" "${RESTORE[steps]}"
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
-# `event` says what happened at that uptime, for the error message.
+# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
+# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1320,7 +1331,7 @@ require_unexpired_plan() {
   fi
 }
 
-# Prints the addresses that differ from the inventory's, in the form of --moved.
+# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
 format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
@@ -1331,7 +1342,8 @@ format_new_addresses() {
 
 # == read-restore-plan.jq
 
-# Reads a restore plan. Prints it without its checksum, and then a line NAME VALUE for each field that the phases use.
+# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
+# checksum. Then prints a line NAME VALUE for each field that the phases use.
 jq_read_restore_plan() {
   jq '
     [inputs] | select(length == 1)[0]
@@ -1348,9 +1360,8 @@ jq_read_restore_plan() {
 
 # == new-addresses.sh
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1358,7 +1369,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1414,6 +1425,7 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
 record_new_addresses() {
   local moves
   if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
@@ -1421,13 +1433,14 @@ record_new_addresses() {
   if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1442,14 +1455,14 @@ list_address_changes() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
-# exit status for them.
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
+# recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -1477,6 +1490,7 @@ docker_retry() {
 # Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
+# Prints the IDs of the running containers of this host's Control Plane.
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
@@ -1505,13 +1519,14 @@ probe_swarm_leader() {
 }
 
 # == swarm/repetition.sh
-# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
-# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
-# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
-# checked here fail when they are repeated.
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
+#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
 
-# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
-# timeout, comparing the spec shows whether the update has taken effect.
+# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
+# update has taken effect. For any other Docker command, prints nothing.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -1519,8 +1534,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
-# again.
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -1543,7 +1558,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1593,6 +1608,7 @@ probe_service_node() {
   probe_node "${node}"
 } 2>/dev/null
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
@@ -1605,9 +1621,10 @@ probe_node() {
 #
 # Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
 # not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
+# Rule: a recovery proceeds only if all of these are true:
+# - No server has a leader, and too few voting members can run to elect one.
+# - The operator confirms that every unreachable server is fenced.
+# - No running server has newer data than the data to be restored.
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
@@ -1677,7 +1694,7 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
@@ -1690,9 +1707,8 @@ require_highest_revision() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
+# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
+# running in the old cluster. The other checks would miss it, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1707,9 +1723,9 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -1719,8 +1735,8 @@ require_no_etcd_at_old_addresses() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1748,14 +1764,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
   local client_url="$1"
   etcd_http_request 5 "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
+# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
+# member serves clients only after it has first had a leader.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1788,6 +1805,7 @@ probe_server() {
   echo unreachable
 }
 
+# Prints the state of a server that has an open port, in the format of probe_server.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -1823,6 +1841,7 @@ probe_etcd_servers() {
   done <<<"${answers}"
 }
 
+# Prints a server's name, followed by its state from probe_server.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -1864,25 +1883,25 @@ probe_api() {
 
 # == assess-server-probes.jq
 
-# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
-# that result, and a phrase that says how many voting members can run.
+# Decides whether quorum is lost. Reads a line ID STATE VOTING_MEMBERS for each server. Prints
+# RESULT;SERVERS;TALLY. RESULT is a word such as `lost` or `kept`, and SERVERS are the servers that cause it.
+# TALLY is a phrase that says how many voting members can run.
 jq_assess_server_probes() {
   jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
+    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+    # if no list has a majority. So this uses the list that is closest to a majority.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -1890,9 +1909,11 @@ jq_assess_server_probes() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-    # the result.
+    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+    # requires:
+    # - No server has a leader, or may have one.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -1920,8 +1941,8 @@ jq_assess_server_probes() {
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
-# parallel jobs may each start a child.
+# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
+# apart.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -1947,17 +1968,17 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
-# that a backup is extracted, and the operator is asked for its key, only once.
+# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
+# is extracted only once, and the operator enters its key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
+# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
 run_rare_step() {
   local name="$1" step="$2"
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
-# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -1997,11 +2018,11 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace it with a real directory or file holding the same data'
+      'replace each with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
     fi
   done
 }
@@ -2030,8 +2051,8 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -2039,13 +2060,11 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
-# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
-# that the operator has not confirmed.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
+# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
 
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
+# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
+# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2061,8 +2080,8 @@ print_dry_run_detail() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -2078,8 +2097,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
-# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
+# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
+# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -2087,7 +2106,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
+  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
@@ -2104,9 +2123,9 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -2141,7 +2160,7 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
 # Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
@@ -2164,10 +2183,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -2192,8 +2211,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -2204,15 +2222,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -2221,7 +2239,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -2230,7 +2248,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -2241,8 +2259,8 @@ take_lock() {
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -2257,9 +2275,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already started it. The process
-# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
-# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
+# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
+# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -2272,8 +2290,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
-# working directory in /proc, which disappears as soon as it exits.
+# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
+# at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -2282,8 +2300,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
-# prompting process, so that the script releases its lock.
+# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
+# process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -2302,6 +2320,7 @@ print_still_working_notices() {
   done
 }
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -2319,7 +2338,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -2343,8 +2362,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -2369,20 +2388,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -2402,6 +2422,7 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
+# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
 has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
@@ -2413,8 +2434,8 @@ has_interface_with_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
-# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
+# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -2449,8 +2470,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -2468,8 +2489,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -2484,7 +2505,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -2498,8 +2519,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -2510,10 +2531,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -2548,6 +2568,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -2574,7 +2595,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+# Prints those of the given flags that this script was called with, and their values, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -2584,7 +2605,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+# Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -2597,11 +2618,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -2610,14 +2633,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -2636,6 +2659,7 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
@@ -2644,15 +2668,14 @@ add_to_summary() {
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
 can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
-# advice.
+# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -2670,10 +2693,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
-# termination of another as a failure.
+# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
+# another's termination as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -2699,8 +2722,8 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -2708,7 +2731,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -2716,8 +2739,8 @@ require_no_open_prompt() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -2741,14 +2764,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -2760,7 +2783,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -2776,8 +2799,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -2786,10 +2809,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -2801,7 +2823,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -2810,21 +2832,21 @@ with_timeout() {
   return "${status}"
 }
 
-# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
 wait_for_process() {
   local seconds="$1" pid="$2"
   with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -2843,14 +2865,14 @@ poll_until() {
   done
 }
 
-# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
-# error that tells the operator what to do if waiting longer does not help.
+# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
+# the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -2863,7 +2885,7 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Prints the uptime at which a wait of that many seconds ends.
+# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
 get_deadline() {
   local seconds="$1"
   local now
@@ -2895,8 +2917,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -2914,6 +2936,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -2962,7 +2985,8 @@ require_etcd_tools() {
   done
 }
 
-# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
+# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
+# that command prints no version, the check passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -2978,7 +3002,7 @@ get_tool_version() {
   if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
 }
 
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
@@ -2987,6 +3011,7 @@ require_base_tools() {
   fi
 }
 
+# Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
@@ -3027,8 +3052,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
-# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
+# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
 step() {
   local title line
   local -a plan
@@ -3036,16 +3061,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
-  # screen it could be confused with the numbers of the scripts.
+  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
+  # number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
-    # an action that may not be needed, and the step reports the action itself if it happens.
+    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
+    # needed. The step reports the action itself if it happens.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -3076,8 +3101,8 @@ print_title() {
   fi
 }
 
-# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
-# is skipped if the previous script has already printed the same one.
+# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
+# previous script had a different title.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -3089,8 +3114,8 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
-# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
+# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
+# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
 assess_planned_effects() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
@@ -3117,6 +3142,7 @@ move_log_to_disk() {
   flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
 }
 
+# Records the script's errors, its exit status and its number of changes as events.
 end_run() {
   local status="$1"
   local changes errors
@@ -3147,7 +3173,7 @@ begin_run() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
-  find_terminal_relay
+  find_sudo_process
   start_heartbeat
   SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
@@ -3183,13 +3209,14 @@ report_failed_command() {
   report_failed_read "${status}" "${line}"
 }
 
+# Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
 report_interrupt() {
   local status="$1"
   advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
-# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+# Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
 clean_up() {
   local status="$1"
   local hook
@@ -3208,8 +3235,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
-# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
+# killed, a tool that it left running still keeps a new run from starting.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")

@@ -5,16 +5,16 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
-# If a database node is held, its last step starts databases/promote.sh.
-# If the Swarm loses its leader later, running this again forces a new Swarm cluster, which restarts every container
-# here.
+# If a database node is held, this script's last step starts databases/promote.sh.
+# If the Swarm loses its leader later, running this script again forces a new Swarm cluster. That restarts every
+# container on this host.
 # Cannot be undone: any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.
 #
 # Options:
 #   --apply   make the changes
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --changes   only list the changes that this script can make
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
@@ -24,25 +24,26 @@
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
 # Contents. Search for a heading to go there.
-#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
-# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# A ! marks a change that cannot be undone. @function:line says where in this script the change is made.
+# {a,b} stands for each of a and b, and ... stands for further arguments. $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_service:
 #       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
 #   block_start_of_old_servers:
 #       docker service update --replicas 1 ... --mount-add <start guard> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @block_start_of_old_servers:8
 #   publish_recovery:
-#       etcdctl put plan-recovery/stale $RECOVERY_ID  [if a network partition has not been ruled out]  @publish_recovery:9
+#       etcdctl put plan-recovery/stale $RECOVERY_ID  [if a network partition has not been ruled out]  @publish_recovery:10
 #       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
-#       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:15
+#       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:16
 #   restart_stale_clients:  [if the cluster has client hosts]
 #       docker service update --force <service>  (restarts each client host that kept running)  @restart_stale_clients:13
 #   report_unknown_databases:  [if a network partition has not been ruled out]
@@ -52,11 +53,11 @@
 #       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during --force-new-cluster)  [if the Swarm has other nodes that may have survived]  @mute_gossip:7
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @force_new_swarm_cluster:12
-#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:4
 #   verify_overlay_networking:
-#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]  @unmute_gossip:3
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed while it forced a new Swarm cluster]  @unmute_gossip:4
 #   publish_recovery:
-#       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:6
+#       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:7
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -236,8 +237,8 @@ describe_effects() {
 }
 
 # Runs --force-new-cluster on the Swarm again, and waits until the Control Plane's old container has stopped. Docker
-# stops that container in the background, and an answer from its API must not be mistaken for an answer from the new
-# container.
+# stops that container in the background. Without the wait, the old container's API could answer in place of the new
+# one.
 force_new_swarm_cluster_again() {
   local container docker_root options
   container=$(get_containers)
@@ -279,6 +280,7 @@ verify_restored_etcd() {
   require_sole_voting_member
 }
 
+# Writes the recovery's ID and the decisions about lost hosts to etcd, where the other hosts' scripts read them.
 publish_recovery() {
   local record
   record_preexisting_failures
@@ -310,10 +312,9 @@ publish_recovery() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
-# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
-# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
-# only when they are met.
+# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
+# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
+# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -331,8 +332,8 @@ show_planned_changes() {
   done
 }
 
-# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
-# yet is printed by its name. The text is never run as shell code.
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -349,8 +350,8 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
@@ -373,8 +374,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
-# its new address is already known, the API's address for it is ignored, because that may still be the old one.
+# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
+# its new address is already known, because the API may still list the old address.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -386,8 +387,8 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
-# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
+# never counts as moved, because its name still finds it after its IP address has changed.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -399,8 +400,8 @@ are_new_addresses() {
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -431,6 +432,7 @@ create_marker_file() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
+# Creates the directory that the start guard requires, so that this host's Control Plane can start.
 allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
   run flush_to_disk plan-recovery/joined
@@ -450,8 +452,7 @@ allow_service_start() {
 start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
 # Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
-# error yet.
+# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -460,7 +461,7 @@ require_no_service_error() {
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
-      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+      "if the Swarm node of the service is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
   elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
@@ -469,10 +470,10 @@ require_no_service_error() {
 
 # == swarm/start-guard.sh
 
-# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a start guard to its Swarm
-# service. The guard is a bind mount of a directory that exists only after the recovery script on that server has
-# created it. Until then the task fails and Swarm retries it, so it starts as soon as the directory exists. The
-# service's original settings are saved in labels, from which update_and_unblock_service restores them.
+# Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
+# guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
+# soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
+# for update_and_unblock_service to restore.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -481,8 +482,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. Swarm would keep the task that is waiting for the lost server, but would never
-  # schedule it, because that task now belongs to an earlier version of the service.
+  # Never add the same guard twice. After a second update, the task that waits for the lost server would belong to an
+  # old version of the service. Swarm would keep that task, but never schedule it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -490,7 +491,7 @@ block_start_until_recovered() {
   fi
   if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
+  # The source path is quoted as a CSV field, because Docker parses --mount-add as CSV.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
     "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
@@ -524,7 +525,7 @@ update_and_unblock_service() {
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
-# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+# Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)
@@ -536,7 +537,7 @@ get_deployed_hosts() {
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, but on a timeout reports the service's own error if it has failed, because waiting longer is useless.
+# Like wait_for, but a timeout reports the service's own error, if any. Waiting longer does not help a failed service.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
@@ -559,8 +560,8 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
@@ -578,8 +579,8 @@ api_query() {
   printf '%s\n' "${result}"
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -591,6 +592,7 @@ read_host_records() {
   detect_new_server_addresses "${HOST_STATES}"
 }
 
+# Like read_host_records, but exits with an error if the API does not answer.
 load_host_records() {
   if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
@@ -599,20 +601,22 @@ load_host_records() {
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
+# Succeeds if the Control Plane has a record of the host.
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
-# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -640,6 +644,7 @@ get_members() {
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
+# Prints the names of etcd's voting members.
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 require_sole_voting_member() {
@@ -651,10 +656,10 @@ require_sole_voting_member() {
   fi
 }
 
-# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+# Prints `healthy` if etcd can serve a linearizable read on all the given servers, and otherwise the first problem.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Prints `healthy`, or why a server's etcd is not. This checks the same as `etcdctl endpoint health`, without a login.
+# Prints `healthy`, or the problem of a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -678,8 +683,8 @@ get_client_url() {
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -694,8 +699,8 @@ get_etcd_key_prefix() {
 
 # == swarm/start-guards.sh
 
-# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a start guard: a
-# bind mount of a directory that does not exist on a server until the recovery script there has created it.
+# Adds a start guard to each given server's service, so that its Control Plane cannot start on old etcd data. The guard
+# is a bind mount of a missing directory, which the recovery script on that server creates later.
 block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
@@ -714,11 +719,14 @@ get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # == swarm/settings-before-guard.jq
 
-# Reads "docker service inspect", and prints the settings that the start guard (block_start_until_recovered) overrides,
-# so that they can be restored later. The fields are separated by semicolons: the restart delay that an earlier start
-# guard has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits
-# have to be lifted, because a guarded task fails until its host has been recovered, and Swarm must keep retrying it.
-# The last field is the directory that an existing start guard mounts, unless the service is scaled down.
+# Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
+# restored later. The five fields are separated by semicolons:
+# - the restart delay that an earlier start guard has saved
+# - the current restart delay
+# - the etcd mode
+# - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
+#   failing task until the host has been recovered
+# - the directory that an existing start guard mounts, unless the service is scaled down
 jq_settings_before_guard() {
   jq '
     .[0].Spec | [
@@ -809,6 +817,7 @@ get_service_node_constraints() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
+# Saves the Swarm node to which each service is pinned, so that later changes can be reported to the operator.
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
@@ -823,17 +832,17 @@ save_service_node_constraints() {
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-read_stored_plan() {
+get_restore_plan_field() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
-# Earlier releases had no restore plan, and recorded this in the file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
+# had no restore plan, and recorded that fact in the marker file `current`.
 is_restored_data_current() {
   local rule
-  rule=$(read_stored_plan .promotion.rule) || abort
+  rule=$(get_restore_plan_field .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
 }
 
@@ -843,15 +852,16 @@ is_restored_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]
 # ==== 10. Databases ===================================================================================================
 
 # == drift.sh
-# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
-# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
-# running. These functions delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
 
 # Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
 may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
+# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -877,8 +887,8 @@ list_local_instances() {
   done
 }
 
-# Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
-# an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
+# Warns about each instance on this host that is missing from the restored etcd data, and saves the warning in etcd.
+# Such an instance may have the newest commits, but it has no etcd user, so its node chooses a primary without it.
 warn_of_unknown_instances() {
   local instances unknown when scope instance warning
   instances=$(read_etcd_database_state | jq -c .instances)
@@ -896,6 +906,7 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
+# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -905,8 +916,8 @@ describe_unknown_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# Warns of the instances and databases that are deployed, but missing from the restored data. That is not an error,
-# because the recovery must continue either way. Verification compares them again when all hosts are back.
+# Warns about deployed instances and databases that are missing from the restored etcd data. This is only a warning,
+# because the recovery must continue either way. Verification repeats the check when all hosts are back.
 report_unknown_databases() {
   local unknown database advice
   warn_of_unknown_instances
@@ -943,15 +954,16 @@ save_recovery_status_to_etcd() {
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
-# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
-# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - An option or an answer changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
-# that there are no decisions.
+# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
+# that key.
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -993,8 +1005,8 @@ get_running_task() {
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Restarts the client hosts whose task predates the restore. Since Control Plane 0.8, a client host that kept running
-# through a restore receives no more work.
+# Restarts the Control Plane on each client host where it has been running since before the restore. Since Control Plane
+# 0.8, a client host that kept running through a restore receives no more work.
 restart_stale_clients() {
   local restored deployed host task created_at created
   if ! has_marker_file started; then return; fi
@@ -1020,10 +1032,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -1050,11 +1062,10 @@ read_etcd_state_under_key_root() {
 
 # == decode-records.jq
 
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -1068,6 +1079,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
+    # added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -1107,14 +1120,15 @@ describe_how_to_stop_instances() {
 # == promote-script.sh
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
-# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
+# Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
+# are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
 run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
+# Prints the etcd keys of all holds, quarantines and unfinished promotions.
 list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
@@ -1129,8 +1143,8 @@ run_promote_script() {
 # ==== 5. State ========================================================================================================
 
 # == phases.sh
-# Phase 1 ends by saving the restore plan's checksum, the uptime, and a digest of the original etcd data. Phases 2 to 4
-# use those to verify that nothing has changed since.
+# Lets phases 2 to 4 verify that nothing has changed since phase 1. For that, phase 1 ends by saving a checkpoint: the
+# restore plan's checksum, the uptime, and a digest of the original etcd data.
 
 # Exits unless phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Sets RUN_DIR and RECOVERY_ID.
@@ -1141,7 +1155,7 @@ continue_current_recovery() {
   if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
     die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
-    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
     die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"
   fi
@@ -1150,7 +1164,7 @@ continue_current_recovery() {
   require_matching_recovery_number
 }
 
-# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST to what record_applied_plan saved in phase 1, or to nothing.
+# Sets APPLIED_PLAN, APPLIED_UPTIME and ORIGINAL_DIGEST from what phase 1 saved. They are empty if it has not finished.
 # shellcheck disable=SC2034  # no script reads all of these
 load_phase_1_checkpoint() {
   APPLIED_PLAN='' APPLIED_UPTIME='' ORIGINAL_DIGEST=''
@@ -1172,8 +1186,8 @@ require_previous_phase() {
 
 # == run-directory.sh
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1185,21 +1199,22 @@ exit_already_done() {
   exit 0
 }
 
+# Exits successfully if this script has already finished for its target host, in the current recovery.
 exit_if_done() {
   if has_finished_job_for "${TARGET:-${HOST}}" "${RUN_DIR}" "${JOB}"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
     || [[ "${recovery_id}" =~ ^"${CLUSTER}-${RECOVERY_HOST}"-[0-9a-f]+-[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
-# named after the ID of the plan that began it, so this sets PLAN to that ID.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
+# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -1209,7 +1224,7 @@ use_plan_id_of_current_recovery() {
   fi
 }
 
-# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
+# Sets RUN_DIR to this bundle's highest-numbered recovery directory, plan-recovery/PLAN-N. If none exists, N is 1.
 select_latest_recovery_dir() {
   local directory latest=1
   use_plan_id_of_current_recovery
@@ -1221,19 +1236,20 @@ select_latest_recovery_dir() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
-# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
+# Sets RUN_DIR to the directory of the latest recovery on this host, provided that this bundle began it. Otherwise uses
+# this bundle's highest-numbered recovery directory.
 select_current_recovery_dir() {
   use_plan_id_of_current_recovery
   RUN_DIR=$(get_current_recovery_dir plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires a directory that exists only on
-# hosts whose etcd data belongs to this recovery, so a server with old data stays down. That directory is outside
-# RUN_DIR, so that deleting RUN_DIR to free space never keeps a service from starting.
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. The directory is outside RUN_DIR, so that the service can still start after
+# someone deletes RUN_DIR to free space.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
+# Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
@@ -1242,11 +1258,11 @@ require_matching_recovery_number() {
 }
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1266,8 +1282,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1312,16 +1328,16 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
+# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
@@ -1339,6 +1355,7 @@ is_recovery_in_state() {
   is_one_of "${state}" "$@"
 }
 
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
@@ -1354,8 +1371,8 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == force-new-cluster.sh
 
-# Exits unless the Swarm has kept its quorum since phase 1. A lost manager that returns after --force-new-cluster
-# becomes a manager again, so the Swarm can lose quorum if that machine fails a second time.
+# Exits unless the Swarm has kept its quorum since phase 1. Quorum can be lost again, because a lost manager regains its
+# vote when it returns, and that machine may then fail a second time.
 require_swarm_quorum() {
   local counts reachable others
   load_docker_info
@@ -1367,7 +1384,7 @@ require_swarm_quorum() {
   fi
 }
 
-# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -1376,8 +1393,9 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. Forcing a new Swarm cluster restarts
-# containers, so the port check alone does not justify it: a manager that is just returning has not opened its port yet.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A closed port is not proof enough,
+# because a manager that is just starting has not opened its port yet. Forcing a new Swarm cluster by mistake would
+# restart containers for nothing.
 needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -1398,6 +1416,7 @@ count_other_managers() {
   echo "${reachable} ${#other_managers[@]}"
 }
 
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
@@ -1415,10 +1434,10 @@ require_safe_to_force_new_cluster() {
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'force a new Swarm cluster yourself, unless the Swarm is autolocked: docker swarm init --force-new-cluster; then run this script again'
+      'make sure that the Swarm is not autolocked, and force a new Swarm cluster yourself: docker swarm init --force-new-cluster; then run this script again'
   elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so --force-new-cluster would remove every container' \
-      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+      'if most managers are up, run: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
 }
 
@@ -1426,14 +1445,14 @@ require_safe_to_force_new_cluster() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
-# exit status for them.
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
+# recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -1464,11 +1483,13 @@ docker_once() { with_timeout 30 'docker' "$@"; }
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
+# Prints the IDs of the running containers of this host's Control Plane.
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
@@ -1516,8 +1537,8 @@ require_host_and_etcd_credentials() {
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
-# for etcdctl.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1541,10 +1562,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1566,7 +1587,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -1600,19 +1621,20 @@ require_expected_host_and_tools() {
   require_machine_id
 }
 
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
 require_host_address() {
   local translation
   if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
     translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
   fi
   require_hairpin_nat
 }
 
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
+# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1620,12 +1642,13 @@ require_machine_id() {
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
 # == swarm/service.sh
 
+# Exits if Docker, which runs the Control Plane, is not installed.
 require_service_manager() { require_commands 'docker'; }
 
 # Prints running or stopped for this host's Control Plane.
@@ -1649,8 +1672,8 @@ require_service_stopped() {
   fi
 }
 
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
+# Prints `stopped` if another host's Control Plane is known to be stopped: its Swarm node is ready, and its service is
+# scaled to 0. Otherwise prints what was found, or `silent` if the service cannot be read.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -1668,9 +1691,8 @@ probe_remote_service() {
 # ==== 2. Addresses ====================================================================================================
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
 
 list_nat_addresses() {
   local address
@@ -1694,14 +1716,15 @@ is_own_address() {
   return 1
 }
 
+# Prints how to declare that an address reaches this machine through NAT.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
+# on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1723,8 +1746,8 @@ require_hairpin_nat() {
 # Safety checks for phases 1 to 4. Each compares the current state with the restore plan, and stops the script if they
 # differ. They never change the restore plan: only a new run of check.sh does that.
 
-# Exits unless phase 1 applied the stored restore plan less than an hour ago and since the last boot, the Control Plane
-# is still stopped, the original data is unchanged, and nobody else is recovering. Loads the restore plan.
+# Exits unless phase 1 ran in the last hour and since the last boot, the Control Plane is still stopped, the original
+# data is unchanged, and nobody else is recovering. Loads the restore plan that phase 1 has applied.
 require_restore_plan_still_valid() {
   local addresses original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -1734,7 +1757,7 @@ require_restore_plan_still_valid() {
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
   addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "this run has other new addresses (${addresses:-none}) than phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+    die 78 "the changed host addresses differ between this run (${addresses:-none}) and phase 1 (${RESTORE[addresses]:-none})" "${fix}"
   fi
   require_service_stopped
   original=$(get_original_data_dir)
@@ -1745,8 +1768,8 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
-# database in the meantime.
+# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on this data
+# meanwhile.
 lock_etcd_database() {
   local file="$1"
   local descriptor
@@ -1757,8 +1780,8 @@ lock_etcd_database() {
   fi
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Otherwise
-# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Someone else may
+# have stopped a missing server to run a second recovery there, which would cause split brain.
 require_no_concurrent_recovery() {
   local host
   for host in ${RESTORE[survivors]:-}; do
@@ -1770,15 +1793,16 @@ require_no_concurrent_recovery() {
   done
 }
 
+# Prints `running` if another server's etcd is listening. Otherwise prints the state of that server's service.
 probe_surviving_server() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back. A phase that does not expose the restored data to other
-# hosts waits only 0.3 s for a connection, because databases are down meanwhile. That is too short for TCP to retransmit
-# a lost packet, so the other phases use the default timeout.
+# repeats this check, because a fenced host may have come back. The argument is the connection timeout. Phases pass 0.3
+# s to keep the outage short, except when they expose the restored data to other hosts. They then use the default, which
+# lets TCP resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
@@ -1794,9 +1818,9 @@ require_no_other_cluster() {
   fi
 }
 
-# Records that another server was seen with a leader while this host's data was at the given revision, which shows that
-# the old cluster went on without this host. This is saved because the operator may power that server off next. A dry
-# run saves it only if its restore plan may be applied later (with --save-plan, or in an interactive recover.sh).
+# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
+# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
+# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -1805,8 +1829,8 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan assumes that this host's data is up to date, although the old cluster was seen running
-# without this host (see record_old_cluster_leader), and the data has not advanced since.
+# Succeeds if the restore plan is wrong to treat this host's etcd data as current. The evidence is that the old cluster
+# was seen with a leader (see record_old_cluster_leader), and this host's revision has not advanced since.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
@@ -1834,8 +1858,8 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless the restore plan is from this boot, and has not expired. It expires an hour after the uptime `since`.
-# `event` says what happened at that uptime, for the error message.
+# Exits unless the restore plan is from this boot, and has not expired. The plan expires an hour after an event, such as
+# phase 1. The arguments are the event's name, the uptime at the event, and the fix to suggest.
 require_unexpired_plan() {
   local event="$1" since="$2" fix="$3"
   local uptime
@@ -1847,7 +1871,7 @@ require_unexpired_plan() {
   fi
 }
 
-# Prints the addresses that differ from the inventory's, in the form of --moved.
+# Prints the addresses that differ from the inventory's, as HOST=ADDRESS,... (the format of --moved).
 format_new_addresses() {
   local host moves=''
   for host in "${HOSTS[@]}"; do
@@ -1858,7 +1882,8 @@ format_new_addresses() {
 
 # == read-restore-plan.jq
 
-# Reads a restore plan. Prints it without its checksum, and then a line NAME VALUE for each field that the phases use.
+# Reads a restore plan. First prints the plan without its checksum field, so that the caller can verify the
+# checksum. Then prints a line NAME VALUE for each field that the phases use.
 jq_read_restore_plan() {
   jq '
     [inputs] | select(length == 1)[0]
@@ -1875,9 +1900,8 @@ jq_read_restore_plan() {
 
 # == new-addresses.sh
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1885,7 +1909,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1923,6 +1947,7 @@ require_valid_new_address() {
   done
 }
 
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
 record_new_addresses() {
   local moves
   if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
@@ -1930,13 +1955,14 @@ record_new_addresses() {
   if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1950,13 +1976,14 @@ list_address_changes() {
 # ==== 4. Service ======================================================================================================
 
 # == swarm/repetition.sh
-# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
-# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
-# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
-# checked here fail when they are repeated.
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
+#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
 
-# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
-# timeout, comparing the spec shows whether the update has taken effect.
+# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
+# update has taken effect. For any other Docker command, prints nothing.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -1964,8 +1991,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
-# again.
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -1988,7 +2015,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -2039,6 +2066,7 @@ probe_service_node() {
   probe_node "${node}"
 } 2>/dev/null
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
@@ -2047,7 +2075,7 @@ probe_node() {
 # ==== 8. Swarm ========================================================================================================
 
 # == settings.sh
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
 
 # Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
@@ -2059,9 +2087,12 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
-# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
-# recovery saved before it left the old Swarm, and the running Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
+# later sources take precedence:
+#   1. this host's newest backup
+#   2. the backup that is being restored
+#   3. the settings that this recovery saved before leaving the old Swarm
+#   4. the running Docker
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -2073,6 +2104,7 @@ load_swarm_settings() {
   )
 }
 
+# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
 get_archived_swarm_settings() {
   local archive
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
@@ -2090,10 +2122,11 @@ get_archived_swarm_settings() {
 # State in plan-recovery/, on disk or in etcd: snapshots
 
 # == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
 
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
 is_file_system_responding() {
   local path="$1"
   local status=0 timed_out=124
@@ -2105,8 +2138,8 @@ is_file_system_responding() {
 # Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
 # snapshot is a backup too, but contains no certificates or configuration.
 
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
+# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
+# each name, because the clock may have been wrong.
 list_archives() {
   local candidate
   for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
@@ -2121,7 +2154,7 @@ list_archives() {
 # this machine, or else from this host's backup archive.
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
 get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
@@ -2132,9 +2165,9 @@ get_backup_metadata() {
 
 # == swarm-settings.jq
 
-# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
-# in docker-state.json.
+# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
+# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
+# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
 jq_swarm_settings() {
   jq '
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
@@ -2169,9 +2202,10 @@ jq_swarm_settings() {
 #
 # Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
 # not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
+# Rule: a recovery proceeds only if all of these are true:
+# - No server has a leader, and too few voting members can run to elect one.
+# - The operator confirms that every unreachable server is fenced.
+# - No running server has newer data than the data to be restored.
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
@@ -2241,7 +2275,7 @@ require_highest_revision() {
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to discard any changes that only it has, power ${host} off and fence it"
+        "run this script again in a minute; or, to discard any changes that only ${host} has, power ${host} off and fence it"
     elif ((${REVISION_OF["${host}"]} > revision)); then
       die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
         "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to discard those changes, power ${host} off and fence it"
@@ -2254,9 +2288,8 @@ require_highest_revision() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
+# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
+# running in the old cluster. The other checks would miss it, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -2271,9 +2304,9 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -2283,8 +2316,8 @@ require_no_etcd_at_old_addresses() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2312,14 +2345,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
   local client_url="$1"
   etcd_http_request 5 "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
+# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
+# member serves clients only after it has first had a leader.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -2352,6 +2386,7 @@ probe_server() {
   echo unreachable
 }
 
+# Prints the state of a server that has an open port, in the format of probe_server.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -2387,6 +2422,7 @@ probe_etcd_servers() {
   done <<<"${answers}"
 }
 
+# Prints a server's name, followed by its state from probe_server.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -2428,25 +2464,25 @@ probe_api() {
 
 # == assess-server-probes.jq
 
-# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints three fields separated by semicolons: the result (such as `lost` or `kept`), the servers that cause
-# that result, and a phrase that says how many voting members can run.
+# Decides whether quorum is lost. Reads a line ID STATE VOTING_MEMBERS for each server. Prints
+# RESULT;SERVERS;TALLY. RESULT is a word such as `lost` or `kept`, and SERVERS are the servers that cause it.
+# TALLY is a phrase that says how many voting members can run.
 jq_assess_server_probes() {
   jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
+    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+    # if no list has a majority. So this uses the list that is closest to a majority.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2454,9 +2490,11 @@ jq_assess_server_probes() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-    # the result.
+    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+    # requires:
+    # - No server has a leader, or may have one.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2489,9 +2527,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files in
-# plan-recovery/holds/ can still list a hold that another host has ended. If a rollback has stopped instances, those
-# files are read too, because they list the nodes that will be held again when the instances start.
+# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ can
+# list a hold that another host has ended. After a rollback has stopped instances, those files count too. They then list
+# the nodes that will be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2512,6 +2550,7 @@ list_promotion_hold_files() {
 # Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
 # script, and of every script that starts it.
 
+# Tells the operator, for the confirmation prompt, that an instance of each held node may be promoted.
 announce_held_nodes() {
   local holds="$1"
   local scope
@@ -2591,13 +2630,13 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
-  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
+  # If --force-new-cluster has failed, the Swarm's leader may be a host where another operator is running a recovery.
+  # Check for such a recovery, because this script would otherwise stop that host's Control Plane.
   if [[ "${is_forced}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
-# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
-# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
+# Kills the connections to the Swarm's manager port. Otherwise Docker would wait 8 s for the lost Swarm nodes to
+# disconnect. The surviving nodes reconnect. A failure is ignored: this only saves time, and some kernels cannot do it.
 close_manager_connections() {
   local docker_root="$1"
   local port
@@ -2607,8 +2646,8 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
@@ -2626,7 +2665,7 @@ get_advertise_address() {
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
-# Prints the address from which this machine reaches another.
+# Prints the local IP address that this machine uses to reach the given IP address.
 get_source_address() {
   local ip_address="$1"
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
@@ -2636,9 +2675,9 @@ get_source_address() {
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
 # those on other hosts for up to 90 s.
 #
-# That command restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try
-# to reconnect only once a minute to a node that has left, but every second to one that has just stopped answering. So a
-# routing rule drops the announcement.
+# That command restarts Docker's network agent, which announces by gossip that it is leaving. After that announcement,
+# the other Swarm nodes try to reconnect only once a minute. Without it, they try every second. So these functions block
+# the announcement with a temporary routing rule.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
@@ -2659,6 +2698,7 @@ has_port_routing_rule_support() {
   ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
+# Removes the routing rule that mute_gossip has added, so that Docker's gossip reaches the other Swarm nodes again.
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
   # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
@@ -2666,8 +2706,8 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
-# earlier script that was killed may have left the rule behind.
+# Succeeds if the routing rule that drops Docker's gossip is in place. Asks the kernel even if this script has not added
+# the rule, because a killed script may have left it behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
@@ -2691,9 +2731,9 @@ get_address_behind_nat() {
 
 # == force-new-cluster-addresses.jq
 
-# Reads this node's docker-state.json, and prints the options with which "docker swarm init --force-new-cluster" keeps
-# the node's addresses, one word per line. A node with no recorded address advertises $address. If $interface is set, a
-# node that listened on all addresses listens on $interface instead.
+# Prints the options that make "docker swarm init --force-new-cluster" keep the addresses of this Swarm node,
+# one word per line. The input is docker-state.json. If that file has no address to advertise, $address is
+# used. If $interface is set, it replaces the listen address 0.0.0.0.
 jq_force_new_cluster_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
@@ -2708,8 +2748,8 @@ jq_force_new_cluster_addresses() {
 
 # == swarm-init-options.jq
 
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
-# Docker's defaults, one word per line.
+# Converts the settings of a Swarm to options for "docker swarm init", one word per line. Only cluster-wide
+# settings are included, and only if they differ from the default.
 jq_swarm_init_options() {
   jq '
     def option($name; $default): values | select(. != $default) | $name, .;
@@ -2738,8 +2778,8 @@ jq_swarm_init_options() {
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
-# parallel jobs may each start a child.
+# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
+# apart.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -2765,17 +2805,17 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh or a script in rare/ for one of phases 1 to 4. The child uses the calling phase's scratch directory, so
-# that a backup is extracted, and the operator is asked for its key, only once.
+# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
+# is extracted only once, and the operator enters its key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
-# Runs one step of a script in rare/, which has the steps that most recoveries do not need. A dry run only lists it.
+# Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.
 run_rare_step() {
   local name="$1" step="$2"
   run_script_for_phase "rare/${name}.sh" --host "${HOST}" --step "${step}" ${OPTIONS[--apply]:+--apply} </dev/null >&3
 }
 
-# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -2815,11 +2855,11 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace it with a real directory or file holding the same data'
+      'replace each with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
     fi
   done
 }
@@ -2848,8 +2888,8 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -2857,14 +2897,14 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
-# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
-# that the operator has not confirmed.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
+# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
 
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
-# confirmed, so `effect` must include every value that `description` mentions.
+# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
+# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# - subject: what is affected (a host, a database or DATABASE:NODE)
+# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
@@ -2886,9 +2926,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
+# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
+# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -2910,8 +2949,8 @@ print_dry_run_detail() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -2927,8 +2966,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
-# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
+# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
+# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -2936,7 +2975,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
+  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
@@ -2953,9 +2992,9 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -2990,7 +3029,7 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
 # Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
@@ -3013,10 +3052,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -3041,8 +3080,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -3053,15 +3091,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -3070,7 +3108,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -3079,7 +3117,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -3090,8 +3128,8 @@ take_lock() {
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -3103,6 +3141,7 @@ describe_file() {
 # Prints the KiB that are available in the file system of a path.
 get_free_space() { measure_file_system %a "$1"; }
 
+# Prints a block count of a path's file system, converted to KiB. The count is chosen by a `stat -f` format.
 measure_file_system() {
   local field="$1" path="$2"
   local answer
@@ -3116,9 +3155,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already started it. The process
-# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
-# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
+# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
+# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -3131,8 +3170,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
-# working directory in /proc, which disappears as soon as it exits.
+# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
+# at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -3141,8 +3180,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
-# prompting process, so that the script releases its lock.
+# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
+# process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -3161,6 +3200,7 @@ print_still_working_notices() {
   done
 }
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -3178,7 +3218,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -3202,8 +3242,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -3228,20 +3268,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -3261,6 +3302,7 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
+# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
 has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
@@ -3272,8 +3314,8 @@ has_interface_with_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
-# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
+# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -3308,8 +3350,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -3327,8 +3369,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -3343,7 +3385,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -3357,8 +3399,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -3369,10 +3411,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -3407,6 +3448,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -3433,7 +3475,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+# Prints those of the given flags that this script was called with, and their values, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -3443,7 +3485,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+# Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -3456,11 +3498,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -3469,14 +3513,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -3495,6 +3539,7 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
@@ -3509,15 +3554,14 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
-# advice.
+# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -3535,10 +3579,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
-# termination of another as a failure.
+# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
+# another's termination as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -3564,8 +3608,8 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -3573,7 +3617,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -3581,8 +3625,8 @@ require_no_open_prompt() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -3606,14 +3650,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -3625,7 +3669,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -3641,8 +3685,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -3651,10 +3695,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -3666,7 +3709,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -3675,21 +3718,21 @@ with_timeout() {
   return "${status}"
 }
 
-# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
 wait_for_process() {
   local seconds="$1" pid="$2"
   with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -3708,14 +3751,14 @@ poll_until() {
   done
 }
 
-# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
-# error that tells the operator what to do if waiting longer does not help.
+# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
+# the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -3728,7 +3771,7 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Prints the uptime at which a wait of that many seconds ends.
+# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
 get_deadline() {
   local seconds="$1"
   local now
@@ -3760,8 +3803,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -3779,6 +3822,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -3812,7 +3856,8 @@ require_commands() {
   done
 }
 
-# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
+# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
+# that command prints no version, the check passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -3828,7 +3873,7 @@ get_tool_version() {
   if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
 }
 
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
@@ -3837,6 +3882,7 @@ require_base_tools() {
   fi
 }
 
+# Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
@@ -3877,8 +3923,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
-# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
+# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
 step() {
   local title line
   local -a plan
@@ -3886,16 +3932,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
-  # screen it could be confused with the numbers of the scripts.
+  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
+  # number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
-    # an action that may not be needed, and the step reports the action itself if it happens.
+    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
+    # needed. The step reports the action itself if it happens.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -3926,8 +3972,8 @@ print_title() {
   fi
 }
 
-# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
-# is skipped if the previous script has already printed the same one.
+# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
+# previous script had a different title.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -3939,8 +3985,8 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
-# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
+# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
+# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
 assess_planned_effects() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
@@ -3967,6 +4013,7 @@ move_log_to_disk() {
   flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
 }
 
+# Records the script's errors, its exit status and its number of changes as events.
 end_run() {
   local status="$1"
   local changes errors
@@ -3997,7 +4044,7 @@ begin_run() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
-  find_terminal_relay
+  find_sudo_process
   start_heartbeat
   SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
@@ -4033,13 +4080,14 @@ report_failed_command() {
   report_failed_read "${status}" "${line}"
 }
 
+# Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
 report_interrupt() {
   local status="$1"
   advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
-# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+# Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
 clean_up() {
   local status="$1"
   local hook
@@ -4058,8 +4106,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
-# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
+# killed, a tool that it left running still keeps a new run from starting.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")

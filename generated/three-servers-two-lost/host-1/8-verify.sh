@@ -5,24 +5,25 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
-# Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
-# it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
-# and reads no application table. If a promotion is unfinished, it starts databases/promote.sh.
+# You can run this script again at any time to see what is left to do. It tests replication and archiving, even in a dry
+# run: each primary sends a Spock sync event and closes a WAL segment. It compares the nodes' schemas, and reads no
+# application table.
+# If a promotion is unfinished, it starts databases/promote.sh.
 # If a database node may have missed commits, it starts databases/repair.sh.
-# Cannot be undone: finishing a pending promotion changes where its subscriptions resume.
+# Cannot be undone: finishing a pending promotion changes where the subscriptions of the promoted node resume.
 #
 # Options:
 #   --apply   make the changes
 #   --approve ID,ID   approve these choices of a repair plan
 #   --accept ID,ID   accept that a database needs repair or is at risk; the table of databases shows the ID
 #   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
-#   --no-repair   compare rows and report, but change none
-#   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
+#   --no-repair   compare rows and report the differences, but change no rows
+#   --compare-for N   stop comparing a database after this many seconds (default: 600); the next run continues the comparison
 #   --ask   ask on the terminal before changing rows
 #   --skip-rows   in a dry run, read no application table
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
@@ -32,23 +33,24 @@
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
 # Contents. Search for a heading to go there.
-#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
-# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# A ! marks a change that cannot be undone. @function:line says where in this script the change is made.
+# {a,b} stands for each of a and b, and ... stands for further arguments. $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @run_verification_query_round:15
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
 #       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @run_verification_query_round:24
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @remove_psql_service:7
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:17
 #       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its start guard)  @restart_hosts:13
@@ -61,7 +63,7 @@
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @run_verification_query_round:19
 #       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @run_verification_query_round:24
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @remove_psql_service:7
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:18
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_psql_service:17
 #       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_superuser_certificates:6
 #   record_verification_result:
 #       etcdctl put plan-recovery/incident ...  @save_recovery_status_to_etcd:3
@@ -75,7 +77,7 @@
 #   verify_databases:
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_in_temporary_service:15
-#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @run_verification_actions:10
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @run_verification_actions:11
 #       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @accept_schema_differences:6
 #       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @record_approval_ids_as_applied:10
 #       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_spock_apply_worker:9
@@ -200,7 +202,7 @@ readonly -a CHANGES=(
   'verify_databases|||  etcdctl put plan-recovery/approvals/<database>  [rarely, if --accept is given, or an accepted finding is gone]  [rarely, if an approved choice has been applied]'
   'verify_databases|||  etcdctl put plan-recovery/accepted/<database>  [rarely, if --accept is given, or an accepted finding is gone]'
 )
-declare IRREVERSIBLE='finishing a pending promotion changes where its subscriptions resume.'
+declare IRREVERSIBLE='finishing a pending promotion changes where the subscriptions of the promoted node resume.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -225,14 +227,14 @@ preflight() {
   if has_finished_cluster_steps; then
     require_healthy_hosts
     exit_if_verified
-  elif is_dry_run && ! may_read_rows; then # recover.sh --status
+  elif is_dry_run && ! may_read_rows; then # this is a dry run for recover.sh --status
     REPORTS=$(assess_databases)
     report_databases "${REPORTS}"
   fi
 }
 
 apply() {
-  step '8.1 Record the voting members' record_voting_members
+  step '8.1 Record the current list of etcd voting members' record_voting_members
   local host
   for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
@@ -240,12 +242,12 @@ apply() {
   # open.
   step '8.4 Record that the recovery is no longer in progress' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
-  if is_stack_file_update_unsaved; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
+  if must_write_corrected_stack; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
   # Rarely: a host has moved
   if is_inventory_update_unsaved; then
     step '8.4 Write the inventory with the new addresses' save_inventory_with_new_addresses
   fi
-  step '8.4 Check the fault tolerance' report_cluster
+  step '8.4 Check how many servers can fail without losing quorum' report_cluster
   step '8.4 Record in etcd that every host has passed, so that new servers can join even if a database fails verification' \
     save_recovery_status_to_etcd checked
   step '8.3 If a promotion is unfinished, start databases/promote.sh to finish it' resume_unfinished_promotions
@@ -267,8 +269,8 @@ describe_effects() {
   announce_planned_effect databases verified 'are verified. No row changes unless you confirm a plan for it'
 }
 
-# Adds this host to RESTARTS if a restart of its Control Plane is the quickest way to make Patroni reload the list of
-# etcd members: see should_restart_for_patroni.
+# Adds this host to RESTARTS if Patroni needs to reload its list of etcd members. A restart of the Control Plane makes
+# Patroni do that. should_restart_for_patroni decides whether a restart is quicker than waiting.
 select_restart_for_patroni() {
   local policy='rolling'
   if [[ "${policy}" == 'none' ]] || is_one_of "${HOST}" "${RESTARTS[@]}"; then return 0; fi
@@ -278,26 +280,29 @@ select_restart_for_patroni() {
 record_verification_result() {
   local verdict
   verdict=$(format_verification_result)
-  # Log the result before saving it in etcd. Once it is saved, a rerun has nothing to do, and would never log it.
+  # Log the result before saving it in etcd. After the save, a rerun has nothing to do, so it would not add a missing
+  # log entry.
   record_event verified
   save_recovery_status_to_etcd "${verdict}"
 }
 
-# Prints the result of verification as the line that is saved in etcd: the verified hosts, and the databases in REPORTS
-# that need a repair or are at risk, unless the operator has accepted that.
+# Prints the result of verification as one line for etcd: "verified HOST... repair:DATABASE...". A database is listed if
+# it needs a repair or is at risk, and the operator has not accepted its findings.
 format_verification_result() {
   jq -sr --arg hosts "${REGISTERED_HOSTS//$'\n'/ }" \
     '["verified", $hosts, (sort_by(.id)[] | select(.acceptance_id) | "repair:\(.id)")] | join(" ")' \
     <<<"${REPORTS}"
 }
 
+# Succeeds if an earlier run has verified the cluster, and no restart or file update is left to do.
 has_finished_cluster_steps() {
-  if ((${#RESTARTS[@]} > 0)) || is_stack_file_update_unsaved; then return 1; fi
+  if ((${#RESTARTS[@]} > 0)) || must_write_corrected_stack; then return 1; fi
   if ! has_finished_job "${RUN_DIR}" "${JOB}" || is_inventory_update_unsaved; then return 1; fi
-  [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases kept no record
+  [[ -z "${INCIDENT}" ]] || is_cluster_verified "${INCIDENT}" # earlier releases saved no status in etcd
 }
 
-# Exits unless verifying the databases again gives a new result, or finds something to restart or to compare.
+# Exits unless a new verification of the databases finds work to do. Work means a result that differs from the saved
+# result, something to restart, or rows to compare.
 exit_if_verified() {
   local verdict
   REPORTS=$(assess_databases)
@@ -336,7 +341,7 @@ require_servers_rejoined() {
     if ! is_registered "${host}"; then
       removed+="${removed:+, }${host}"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
-      offer=$(print_host_removal_advice "${host}" ". Only if its disk is lost for good, run here: bash recover.sh --replace ${host}")
+      offer=$(print_host_removal_advice "${host}" ". If you are sure that its disk is lost for good, run here: bash recover.sh --replace ${host}")
       die 78 "${host} has not rejoined" "on ${host}, run bash recover.sh${offer}"
     fi
   done
@@ -358,6 +363,7 @@ require_healthy_hosts() {
   wait_for_healthy_hosts "${registered[@]}"
 }
 
+# Removes the in-progress label, and completes the orchestrator's part of the recovery.
 finish_recovery() {
   clear_recovery_in_progress
   # Rarely: phase 1 has created a new Swarm
@@ -383,10 +389,9 @@ report_cluster() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
-# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
-# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
-# only when they are met.
+# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
+# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
+# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -404,8 +409,8 @@ show_planned_changes() {
   done
 }
 
-# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
-# yet is printed by its name. The text is never run as shell code.
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -432,15 +437,15 @@ fill_in_variables() {
 # == etcd-members.sh
 # Makes sure that every running Patroni knows the etcd members that have joined since the restore.
 #
-# Patroni asks the restored etcd for its members while the recovery host is the only member, and caches that list for
-# ten TTLs. Neither a reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries
-# step down although etcd has quorum.
-# Patroni does refresh the list as soon as its etcd member refuses a connection. So the scripts restart the recovery
-# host's Control Plane, or else wait until the list has expired. Patroni does not publish its list, but its member key
-# shows that it has reconnected after the restart: see leases.sh.
+# After a restore, the recovery host is etcd's only member. Patroni caches that member list for ten TTLs, and neither a
+# reload nor a new patroni.yaml refreshes it. If the recovery host fails in that time, primaries step down although etcd
+# has quorum.
+# Patroni does refresh the list when its etcd member refuses a connection. So the scripts restart the recovery host's
+# Control Plane, or else wait until the cached list has expired. Patroni does not publish its list. Its member key in
+# etcd shows that it has reconnected after the restart: see leases.sh.
 
-# Saves etcd's voting members to a file if they have changed, so that the file's age shows how long Patroni has had to
-# learn of them.
+# Saves etcd's voting members to a file whenever they change. The file's age then shows how long Patroni has had to
+# learn of the new members.
 record_voting_members() {
   local voters
   voters=$(list_voting_members | sort) || die_etcd_unreadable
@@ -449,6 +454,7 @@ record_voting_members() {
   create_marker_file voters
 }
 
+# Waits until every Patroni's cached list of etcd members has expired, so that it knows the new members.
 wait_until_members_are_known() {
   local voters remaining
   voters=$(list_voting_members) || die_etcd_unreadable
@@ -524,6 +530,7 @@ require_ready_swarm_node() {
   fi
 }
 
+# Prints the state of the Swarm task that replaces a service's old task, or `stopping` until there is a new task.
 probe_new_task() {
   local service="$1" old_task="$2"
   local task
@@ -570,7 +577,7 @@ update_and_unblock_service() {
 # == waiting.sh
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, but on a timeout reports the service's own error if it has failed, because waiting longer is useless.
+# Like wait_for, but a timeout reports the service's own error, if any. Waiting longer does not help a failed service.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
@@ -582,8 +589,7 @@ wait_for_service() {
 # == swarm/service.sh
 
 # Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
-# error yet.
+# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -592,14 +598,14 @@ require_no_service_error() {
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
-      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+      "if the Swarm node of the service is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
   elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
 }
 
-# Removes the recovery label from every node, including an earlier recovery host that was itself lost.
+# Removes the in-progress label from every Swarm node, because a lost host may still have it from an earlier recovery.
 clear_recovery_in_progress() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
@@ -684,7 +690,7 @@ assess_databases() {
 }
 
 # Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
-# report once waiting can no longer change it, or when the time limit is reached. `purpose` is `verdict` for the final
+# report once waiting can no longer change it, or at the time limit. The argument `purpose` is `verdict` for the final
 # verification, or `opening` for the check before a new node is opened to clients.
 check_databases_until_stable() {
   local pending="$1" purpose="$2" limit="$3"
@@ -718,8 +724,8 @@ check_databases_until_stable() {
   echo "${reports}"
 }
 
-# Checks each database once, and prints its report. `records` has the etcd keys that the checks need, and `earlier` has
-# the reports of the previous attempt.
+# Checks each database once, and prints its report. The argument `records` has the etcd keys that the checks need. The
+# argument `earlier` has the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters unknown_for restart context batch failed='' source=''
@@ -751,6 +757,7 @@ inspect_database() {
   fi
 }
 
+# Does what the verification reports ask for, such as saving a warning or restarting a Spock worker.
 run_verification_actions() {
   local reports="$1"
   local actions database action argument
@@ -825,8 +832,8 @@ gather_database_facts() {
   if [[ -n "${silent}" ]]; then diagnose_unresponsive_instances "${database}" "${silent}"; fi
 }
 
-# Runs one of the three rounds of verification queries on a database's instances, and prints the results. `known` has
-# everything gathered so far, which determines the queries of this round: see jq_list_questions.
+# Runs one of verification's three rounds of queries on a database's instances, and prints the results. The argument
+# `known` has the facts and results so far, from which jq_list_questions chooses the queries.
 run_verification_query_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql
@@ -886,10 +893,9 @@ diagnose_unresponsive_instances() {
 # == postgres.sh
 # Runs SQL on the Postgres instances of a database.
 
-# Like query_with_timeout, but if the instance is the one named in RECONNECT_TO, retries after a failed connection until
-# the deadline RECONNECT_UNTIL. Those variables are set only during a promotion, whose statements are safe to repeat.
-# The retries matter there, because a network that has just come back can drop connections for several seconds, and the
-# node accepts no writes until the statements have succeeded.
+# Like query_with_timeout, but retries failed connections to the instance RECONNECT_TO until the time RECONNECT_UNTIL.
+# Those variables are set only during a promotion, whose statements are safe to repeat. A network that has just come
+# back can drop connections for several seconds. Without retries, that would leave the promoted node read-only.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -956,9 +962,9 @@ query_with_timeout() {
   return "${status}"
 }
 
-# Prints those of the given instances that Swarm is running, but whose DNS names do not resolve in the database's
-# network. Swarm can fail to publish the name of a container that starts while the Swarm has no leader. psql has no
-# distinct exit status for that failure, so its error message is checked.
+# Prints each of the given instances that is running but has no DNS name in the database's network. Swarm can fail to
+# publish the name of a container that starts while the Swarm has no leader. psql has no distinct exit status for that
+# failure, so its error message is checked.
 list_unresolved_instances() {
   local database="$1" instances="$2"
   local instance error service state
@@ -976,8 +982,8 @@ list_unresolved_instances() {
 # Finds or starts a container in which to run psql. Postgres admits its superuser only from the database's own overlay
 # network, and only Swarm services can attach to that network.
 
-# Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
-# may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
+# Prints a container on this host in which psql can reach the database, or nothing if none can be started. Swarm may
+# replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
 get_psql_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
@@ -994,9 +1000,8 @@ get_psql_container() (
   echo "${container}"
 )
 
-# Prints the container of an idle Swarm service in which this script can run psql. The service is started if necessary,
-# and is removed when this script exits. If it has failed to start once, later calls print nothing instead of trying
-# again.
+# Prints the container of a helper Swarm service in which this script can run psql. Starts the service if necessary, and
+# removes it when this script exits. After one failed start, later calls print nothing and do not try again.
 ensure_psql_service() {
   local database="$1" instance="$2"
   local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
@@ -1038,9 +1043,8 @@ install_superuser_certificates() {
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# Creates the idle Swarm service in which this script runs psql. The service names its image by ID, because Swarm would
-# contact the registry to resolve a tag, and an unreachable registry would delay the recovery while applications are
-# waiting.
+# Creates the idle Swarm service in which this script runs psql. The service names its image by ID instead of by tag.
+# For a tag, Swarm would contact the registry, which would delay the recovery if the registry is unreachable.
 create_psql_service() {
   local database="$1" service="$2"
   local option_lines image node
@@ -1071,6 +1075,7 @@ remove_psql_service() {
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
+# Removes the helper services for psql that this script is responsible for. A parent script removes its own.
 remove_own_psql_services() {
   local file
   for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
@@ -1091,8 +1096,8 @@ remove_own_psql_services() {
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
 # Saves a warning that a database may be missing rows or objects. A new warning makes the next verification compare all
-# tables, and verification repeats it until the operator deletes its file. The timestamp makes the warning count as new,
-# even if the rows were already compared after an identical earlier one.
+# tables. Verification keeps showing the warning until the operator deletes its file. Each warning gets a timestamp, so
+# that a repeat of an earlier warning also counts as new.
 save_missing_rows_warning() {
   local database="$1" note="$2"
   local time
@@ -1106,9 +1111,9 @@ save_missing_rows_warning() {
 # == acceptance.sh
 # recover.sh does not exit with 0 while verification finds that a database needs a repair or is at risk. The operator
 # can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
-# An acceptance expires when the finding disappears or the recovery ends, so a finding that comes back is reported
-# again.
+# An acceptance expires when the finding disappears or the recovery ends. A finding that returns is reported again.
 
+# Saves in etcd which findings the operator has accepted, for each database where that list has changed.
 save_changed_acceptances() {
   local changed report
   changed=$(jq -c 'select(any(.actions[]; . == "accept"))' <<<"${REPORTS}")
@@ -1132,8 +1137,8 @@ require_host_and_etcd_credentials() {
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
-# for etcdctl.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1157,10 +1162,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1182,7 +1187,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -1216,19 +1221,20 @@ require_expected_host_and_tools() {
   require_machine_id
 }
 
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
 require_host_address() {
   local translation
   if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
     translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
   fi
   require_hairpin_nat
 }
 
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
+# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1236,19 +1242,19 @@ require_machine_id() {
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
-# Prints `advice`, a suggestion to remove a host, unless the host's original machine is known to be still running.
+# Prints the given suggestion to remove a host. Prints nothing if the host's original machine is known to be running.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
-# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
-# would lack: the original Swarm node, a listening etcd, or an initialized API.
+# Succeeds if a host's original machine is known to be up. A response from the host's address is not enough, because a
+# replacement machine may reuse that address. So this looks for something that a replacement would lack: the original
+# Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
@@ -1263,14 +1269,14 @@ is_old_machine_up() {
 
 # == swarm/service.sh
 
+# Exits if Docker, which runs the Control Plane, is not installed.
 require_service_manager() { require_commands 'docker'; }
 
 # ==== 2. Addresses ====================================================================================================
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
 
 list_nat_addresses() {
   local address
@@ -1294,14 +1300,15 @@ is_own_address() {
   return 1
 }
 
+# Prints how to declare that an address reaches this machine through NAT.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
+# on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1315,8 +1322,8 @@ require_hairpin_nat() {
 
 # == run-directory.sh
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1328,9 +1335,9 @@ exit_already_done() {
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -1352,7 +1359,7 @@ require_restored_cluster() {
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
-      "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
+      "${finish}. If another server is the recovery host, run recover.sh there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   require_matching_recovery_number
@@ -1365,10 +1372,11 @@ require_accepted_login() {
     die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
   elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
     die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+      "correct the clock (date). If the clock is right and the certificates are damaged, ${REJOIN_ADVICE}"
   fi
 }
 
+# Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
@@ -1384,10 +1392,11 @@ require_matching_recovery_number() {
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1408,10 +1417,10 @@ add_time_for_name_lookup() {
   echo "${seconds}"
 }
 
-# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+# Prints `healthy` if etcd can serve a linearizable read on all the given servers, and otherwise the first problem.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Prints `healthy`, or why a server's etcd is not. This checks the same as `etcdctl endpoint health`, without a login.
+# Prints `healthy`, or the problem of a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -1435,6 +1444,7 @@ get_client_url() {
   fi
 }
 
+# Tells the operator how many servers are voting members, and how many server failures the cluster can survive.
 report_fault_tolerance() {
   local count="$1"
   local state
@@ -1448,15 +1458,15 @@ report_fault_tolerance() {
   advise "${state}"
   record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
-  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
-  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  # Under recover.sh, only the final verification warns about two voting members. Before then, two are normal, because
+  # recover.sh adds the servers one at a time.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1467,7 +1477,7 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
 get_control_plane_etcd_value() {
   local key="$1"
   local root
@@ -1498,8 +1508,8 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
@@ -1531,8 +1541,8 @@ probe_api() {
   esac
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -1544,6 +1554,7 @@ read_host_records() {
   detect_new_server_addresses "${HOST_STATES}"
 }
 
+# Like read_host_records, but exits with an error if the API does not answer.
 load_host_records() {
   if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
@@ -1552,6 +1563,7 @@ load_host_records() {
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
+# Succeeds if the Control Plane has a record of the host.
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
@@ -1566,9 +1578,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
-# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
-# answer on its own API.
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API lists a dead host as
+# healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or answer on its own
+# API.
 probe_health_of_hosts() {
   local since="$1"
   local statuses
@@ -1576,6 +1588,7 @@ probe_health_of_hosts() {
   query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
+# Prints `healthy`, or the problem of one host (see probe_health_of_hosts).
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
   local entry state updated_at reported api_state
@@ -1591,21 +1604,20 @@ probe_host_health() {
   fi
 }
 
-# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1613,7 +1625,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -1669,8 +1681,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
-# its new address is already known, the API's address for it is ignored, because that may still be the old one.
+# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
+# its new address is already known, because the API may still list the old address.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -1682,9 +1694,9 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Detects client hosts (those without an etcd member) whose IP address has changed. A different address in the API's
-# list of hosts is not enough, because a host may always have reported an address other than the inventory's. The host's
-# API must also be unreachable at the known address, and listening at the reported one.
+# Detects client hosts whose IP address has changed, from the API's list of hosts. A different address in that list is
+# not enough, because a host may never have reported the inventory's address. So the host's API must also be unreachable
+# at the known address, and listening at the reported one.
 detect_new_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -1696,8 +1708,8 @@ detect_new_client_addresses() {
   done
 }
 
-# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
-# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
+# never counts as moved, because its name still finds it after its IP address has changed.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -1707,6 +1719,7 @@ are_new_addresses() {
   [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
 record_new_addresses() {
   local moves
   if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
@@ -1716,13 +1729,14 @@ record_new_addresses() {
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -1733,8 +1747,8 @@ list_address_changes() {
   done | sort
 }
 
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -1777,8 +1791,8 @@ require_healthy_voters() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1806,14 +1820,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
   local client_url="$1"
   etcd_http_request 5 "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
+# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
+# member serves clients only after it has first had a leader.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1846,6 +1861,7 @@ probe_server() {
   echo unreachable
 }
 
+# Prints the state of a server that has an open port, in the format of probe_server.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -1864,6 +1880,7 @@ probe_server_at_urls() {
   fi
 }
 
+# Prints a server's name, followed by its state from probe_server.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -1873,8 +1890,8 @@ describe_server() {
 # ==== 11. Rows ========================================================================================================
 
 # == repair-script.sh
-# Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
-# databases start it through these functions.
+# Only the repair script reads or writes application rows. Other scripts start it through these functions, when they
+# remove a host, add a node or verify the databases.
 
 # Exits unless the options for row repair name only databases that exist.
 # Otherwise a misspelled database name would silently leave that database's rows unrepaired.
@@ -1912,8 +1929,8 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-# Prints the databases that the operator has asked to restore from their backups, with --restore-database. They are read
-# from etcd, because the API does not list such a database between its deletion and its restore.
+# Prints the databases that --restore-database has asked to restore from their backups. The list comes from etcd,
+# because the API does not list such a database between its deletion and its restore.
 list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
@@ -1943,9 +1960,9 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
-# Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
-# base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
-# changed them, because logging in to etcd takes as long as the query itself.
+# Prints an instance's connection details on one line, or fails: ID HOST PORT, the superuser's CA, certificate and key
+# in base64, and the paths of those three files. Logging in to etcd is slow, so the details are cached in memory. The
+# cache is cleared when a Control Plane task may have changed them.
 get_instance_credentials() (
   local database="$1" instance="$2"
   local lock records access
@@ -1959,6 +1976,7 @@ get_instance_credentials() (
   grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
 
+# Fills the cache of get_instance_credentials from a result of read_etcd_database_state.
 cache_instance_credentials() {
   local records="$1"
   jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
@@ -1996,9 +2014,9 @@ list_stopped_instances() {
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
 # then promote a replica there, which this host's etcd data knows nothing about.
 
-# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
-# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that may have one.
+# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
+# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
+# cluster. Prints `HOST unknown` for a server that may have a leader.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
   local host state answers found outsiders=''
@@ -2023,24 +2041,25 @@ select_servers_in_state() {
 
 # == find-old-cluster.jq
 
-# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
-# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
+# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
+# `HOST unknown` if it may have one.
 jq_find_old_cluster() {
   jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
+    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+    # if no list has a majority. So this uses the list that is closest to a majority.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2048,9 +2067,11 @@ jq_find_old_cluster() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-    # the result.
+    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+    # requires:
+    # - No server has a leader, or may have one.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2060,23 +2081,24 @@ jq_find_old_cluster() {
         else {verdict: "lost", hosts: $count.available} end
       | . + ($count | {required, missing,
           tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
-    # servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
-    # `reportsNoLeader` if it has said that it has no leader.
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
+    # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
+    # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-    # Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
-    # $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
-    # either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
+    # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
+    # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
+    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
+    # just slow. So it counts as `unknown` if most of its voting members are up.
     def find_other_cluster($cluster):
-      map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
-        else .id | IN($cluster.voters[]) | not end))
+      map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
+        or ($cluster.members and (.id | IN($cluster.members[]) | not))))
       | ids_in("serving", "running", "unknown") as $up
       | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
         def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
       {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
     [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
       | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
-    | find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
+    | find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
 }
 
 # ==== 2. Addresses ====================================================================================================
@@ -2084,9 +2106,8 @@ jq_find_old_cluster() {
 # == former-addresses.sh
 # Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
-# Exits unless etcd has stopped at the former address of every server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
+# Exits unless etcd has stopped at the former address of every server that has moved. The old machine could still be
+# running in the old cluster. The other checks would miss it, because they probe only the new address.
 require_no_etcd_at_old_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -2101,9 +2122,9 @@ require_no_etcd_at_old_addresses() {
   listening=$(get_listening_endpoints "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    fix="power that machine off, then run this script again. If that machine is not part of this cluster, leave it on, and run: ip route add unreachable ${former}"
     if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
+      fix="first check that this address belongs to another machine. $(print_nat_advice "${former}"), and leave out --address. Otherwise ${fix}"
     fi
     die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
   fi
@@ -2126,13 +2147,14 @@ probe_service_node() {
   probe_node "${node}"
 } 2>/dev/null
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
-# machine is up. Otherwise fails.
+# Prints evidence that a host's original machine is up: a phrase saying that its Swarm node is ready. Fails if the node
+# is not ready.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state
@@ -2142,14 +2164,14 @@ describe_if_swarm_node_ready() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
-# exit status for them.
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
+# recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -2177,6 +2199,7 @@ docker_retry() {
 # Runs a Docker command without retries, for probes. The timeout allows for Docker's 20 s wait for a Swarm leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
@@ -2217,7 +2240,7 @@ require_swarm_leader() {
 
 # == force-new-cluster.sh
 
-# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+# Succeeds if this machine is a Swarm manager that cannot reach enough other managers to form a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -2226,7 +2249,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Exits unless the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+# Exits unless the Swarm has a leader and a majority of its managers. Without a working Swarm, the Control Plane cannot
+# update a database.
 require_working_swarm() {
   if has_started_restored_cluster && has_too_few_managers; then
     die 75 'the Swarm has lost its quorum again' \
@@ -2248,6 +2272,7 @@ count_other_managers() {
   echo "${reachable} ${#other_managers[@]}"
 }
 
+# Succeeds if this manager and the other reachable managers together are a majority of the Swarm's managers.
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
@@ -2281,11 +2306,11 @@ probe_overlay_networking() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -2305,8 +2330,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -2351,9 +2376,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2379,11 +2404,11 @@ has_started_restored_cluster() { has_recovery_stage started finished; }
 
 # == restart.sh
 
-# Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
-# host last. A server whose service still has a start guard (the bind mount that kept it from starting with old data) is
-# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
-# that joined as a new host, because that server has never seen the old cluster. It skips this host too if all other
-# servers are new, because then no server from the old cluster has rejoined.
+# Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. It selects:
+#   - Under every policy, each server that still has its start guard. Swarm cannot remove that mount without a restart.
+#   - Under all-at-once, every host that has not been restarted yet.
+#   - Under rolling, also this host, but only if a server of the old cluster has rejoined.
+# A rolling restart skips a server that joined as a new host, because that server has never seen the old cluster.
 select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
@@ -2402,14 +2427,14 @@ select_hosts_to_restart() {
       RESTARTS+=("${host}")
     elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
       continue
-    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_any_host_restart; }; then
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && is_any_restart_planned_or_done; }; then
       RESTARTS+=("${host}")
     fi
   done
 }
 
 # Succeeds if any host has been selected for a restart, or has already been restarted in this recovery.
-has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
+is_any_restart_planned_or_done() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # ==== 4. Service ======================================================================================================
 
@@ -2421,7 +2446,7 @@ get_saved_restart_delay() {
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+# Prints each given host that has a Swarm service. A removed host may have none, because its service can be deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)
@@ -2431,13 +2456,14 @@ get_deployed_hosts() {
 }
 
 # == swarm/repetition.sh
-# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
-# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
-# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
-# checked here fail when they are repeated.
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
+#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
 
-# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
-# timeout, comparing the spec shows whether the update has taken effect.
+# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
+# update has taken effect. For any other Docker command, prints nothing.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -2445,8 +2471,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
-# again.
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -2469,7 +2495,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -2498,8 +2524,8 @@ get_service_node_constraints() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
-# Prints a stack file in which each node.id constraint names the Swarm node to which its service is pinned now. `pins`
-# has a line of SERVICE NODE_ID for each service.
+# Prints a stack file with its node.id constraints and IP addresses brought up to date. The argument `pins` has the
+# current Swarm node of each service, as lines of SERVICE NODE_ID.
 get_corrected_stack() {
   local file="$1" pins="$2"
   PINS="${pins}" awk '
@@ -2520,8 +2546,9 @@ get_corrected_stack() {
     { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
-# Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
-# Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
+# Sets PINS to each service's current Swarm node. If the stack file is outdated, sets CORRECTED_STACK to a corrected
+# text. An outdated file pins services to replaced Swarm nodes, so deploying it would stop those servers and risk
+# quorum.
 assess_stack_file() {
   PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
@@ -2531,7 +2558,7 @@ assess_stack_file() {
 }
 
 # Succeeds if the stack file needs corrections, and STACK_PATH.corrected does not have them yet.
-is_stack_file_update_unsaved() {
+must_write_corrected_stack() {
   local file="${STACK_PATH}.corrected"
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
 }
@@ -2546,7 +2573,7 @@ warn_about_outdated_stack_file() {
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
     if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
-      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or the deploy will stop that service"
       is_outdated='yes'
     fi
   done <<<"${PINS}"
@@ -2555,20 +2582,19 @@ warn_about_outdated_stack_file() {
     if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
   done
   if [[ -n "${removed}" ]]; then
-    warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
+    warn "if ${removed} does not join again, delete its service from your stack file: otherwise a deploy would let that Control Plane start with its old data"
   fi
 }
 
-# Prints a deploy command with "--resolve-image never", with which each service keeps the image that it is running. By
-# default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests, and
-# a substitute registry gives them other digests. Either way, the old hosts have no image of that name, and their
-# Control Planes stop.
+# Prints a deploy command with "--resolve-image never", so that each service keeps its current image. A plain deploy
+# looks up each image in the registry again. That removes the image's digest if no registry answers, and changes the
+# digest with a substitute registry. The hosts have no image of the resulting name, so their Control Planes would stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"
   if [[ -f "${file}" ]]; then
     report_image_changes "${file}"
-    if has_stack_variables "${file}"; then place+=', with the variables that the file uses exported'; fi
+    if has_stack_variables "${file}"; then place+=', after exporting the variables that the file uses'; fi
   else
     file='YOUR_STACK_FILE' place='on a Swarm manager'
   fi
@@ -2577,7 +2603,7 @@ report_deploy_command() {
 }
 
 # Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
-# only if the stack file names the same image as at the last deploy, which the label com.docker.stack.image records.
+# only if the stack file names the same image as last time. The label com.docker.stack.image records that earlier name.
 report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next
@@ -2608,8 +2634,8 @@ are_voters_recorded() {
   has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
 }
 
-# Prints for how many seconds a Patroni may still know too few etcd members to survive the next failure. `voters` is the
-# output of list_voting_members. `records` is that of read_etcd_database_state, if the caller has it.
+# Prints the seconds until every Patroni is sure to know enough etcd members to survive the next failure. The argument
+# `voters` is the output of list_voting_members. The optional `records` is the output of read_etcd_database_state.
 get_seconds_until_members_are_known() {
   local voters="$1" records="${2:-}"
   local lifetime recorded now age=0
@@ -2626,9 +2652,9 @@ get_seconds_until_members_are_known() {
 
 # Succeeds if a running Patroni may have cached too few etcd members to survive the next failure. That can happen only
 # after a restore, and matters only with three or more members.
-# Three or four members survive one failure, so Patroni needs to know two. It does once the recovery host has restarted:
-# it has then either refreshed its list, or was connected to a second member. With five or more members, every member
-# must have restarted.
+# Three or four members survive one failure, so Patroni needs to know two. A restart of the recovery host's Control
+# Plane ensures that: Patroni either refreshes its list, or was already connected to a second member. With five or more
+# members, every member must have restarted.
 may_patroni_lack_members() {
   local voters="$1"
   local host
@@ -2654,9 +2680,9 @@ should_restart_for_patroni() {
   ((remaining > 60))
 }
 
-# Succeeds if another voting member is at the address that it had before the incident. While the recovery host is
-# restarting, Patroni falls back on the addresses that it was started with. If none of them answered, the restart could
-# make primaries step down.
+# Succeeds if another voting member still has its address from before the incident. The recovery host's Control Plane is
+# safe to restart only then. During the restart, Patroni falls back on its original etcd addresses, and primaries may
+# step down if none answers.
 has_voter_at_former_address() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -2677,10 +2703,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -2713,11 +2739,10 @@ get_record() {
 
 # == decode-records.jq
 
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2731,6 +2756,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
+    # added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -2769,9 +2796,9 @@ is_inventory_update_unsaved() {
 # ==== 16. Verification ================================================================================================
 
 # == leases.sh
-# Checks that every Patroni is still connected to etcd. Postgres alone cannot show that: it looks healthy for a while
-# after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
-# disappears from etcd when its lease expires.
+# Checks that every Patroni is still connected to etcd. Postgres cannot show that: it looks healthy for a while after
+# its Patroni has lost etcd, and forever in failsafe mode. The reliable sign of a lost connection is in etcd, where
+# Patroni's member key disappears when its lease expires.
 
 # Prints how many seconds to wait before a member key in etcd proves that its Patroni is connected. When etcd restarts,
 # the new leader renews every lease. So the key of a Patroni that has failed to reconnect stays in etcd for one TTL
@@ -2805,9 +2832,9 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# To save time, the databases are first checked while the script waits for stale Patroni leases to expire. This function
-# prints the reports of that early check that are still valid. No Patroni member or leader may have changed since, and a
-# report must be neither BROKEN nor waiting for something to catch up.
+# Prints the verification reports that can be reused from an early check of the databases. That check runs during the
+# wait for stale Patroni leases to expire, to save time. No report is reused if a Patroni member or leader has changed
+# since. Nor is a report that is BROKEN, or that is waiting for something to catch up.
 filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members
@@ -2828,10 +2855,10 @@ describe_how_to_restart_instance() {
 
 # == list-instance-access.jq
 
-# Reads the result of read_etcd_database_state, and prints each instance's address and superuser certificates, in the
-# format of get_instance_credentials. The Control Plane has not saved those yet for an instance that a running update
-# has just created. Such an instance gets the address in its Patroni member key, and the certificates of another
-# instance of the same database, which are valid for it too.
+# Prints each instance's address and superuser certificates, in the format of get_instance_credentials. Reads the result
+# of read_etcd_database_state. The Control Plane saves these details only at the end of an update. Until then, a new
+# instance's address comes from its Patroni member key. Its certificates are borrowed from another instance of the same
+# database, because they are valid for both.
 jq_list_instance_access() {
   jq '
     .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
@@ -2871,9 +2898,9 @@ jq_select_facts() {
     def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
     def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 
-    # Returns the nodes that are closed to clients. The API stores a new spec before applying it, so a node can still
-    # reject clients although its spec no longer has the pg_hba.conf rule. These scripts therefore keep their own list
-    # in etcd, $record.closed, where a node stays until the update that opens it has succeeded.
+    # Returns the nodes that are closed to clients. The spec alone cannot tell: the API stores a new spec before
+    # applying it, so a node may still reject clients after its rule is gone. These scripts therefore keep their own
+    # list in etcd, $record.closed. A node stays on it until the update that opens the node has succeeded.
     def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
 
     input as $database | $database as {$id, $spec} | input as {$etcd, $run}
@@ -2933,6 +2960,7 @@ describe_how_to_stop_instances() {
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
 
+# On Swarm, any database can be queried from here, because psql runs in a container on the database's own network.
 can_query_database() { true; }
 
 get_connection_string() {
@@ -2948,19 +2976,19 @@ get_connection_string() {
 # == list-questions.jq
 
 # Verification queries a database's instances in three rounds. Prints INSTANCE QUERY ARGUMENT for each query of $round:
-#   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
-#              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
-#   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove
-#              nothing about an idle primary. A replica can be streaming although its history has diverged from its
-#              primary's, so each of the two is also checked for the latest commits of the other
-#   arrivals   checks that the sync events have arrived and the segments are archived, and then looks for signs that
+#   states     reads each instance's role and WAL positions. This round must precede the sync events. Otherwise a
+#              subscriber that is ahead of its provider's WAL would seem to have received an event that it skipped
+#   probes     makes each primary send a sync event (a test message) and close a WAL segment, because statistics prove
+#              nothing about an idle primary. Also checks that each replica and its primary have each other's latest
+#              commits, because a replica can be streaming although it has diverged
+#   arrivals   checks that the sync events have arrived and the segments are archived. Then looks for signs that
 #              the nodes have diverged
 jq_list_questions() {
   jq '
     # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts. For each primary, the first attempt'\''s sync event, latest commits and
-    # WAL segment are saved as `first`, and later attempts check whether those have arrived. If each attempt used new
-    # ones, the subscribers, replicas and archiver of a busy database might never be seen to catch up.
+    # Verification may make several attempts. The field `first` keeps each primary'\''s sync event, latest commits and
+    # WAL segment from the first attempt. Later attempts check whether those have been replicated or archived. With a
+    # new target in each attempt, a busy database might never be seen to catch up.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -2994,8 +3022,8 @@ jq_list_questions() {
 #                separately, and so have the same timeline number but different WAL
 #   is_replaying whether it still has WAL to replay, and so may have more commits than it shows. `replay_wait` is the
 #                wait event of its startup process
-#   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
-#                a transaction that Spock applies keeps the commit time of the node where it originated
+#   commits      {XID: TIME} of the last 20 commits by transaction id, and the last 20 by time. These can differ,
+#                because a transaction that Spock applies keeps its commit time from the original node
 #   next_xid     the next transaction id
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
@@ -3013,8 +3041,8 @@ IFS= read -rd '' SQL_INSTANCE_STATE <<'SQL' || true
         (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
       place AS (
         SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
-      -- The control file keeps the old timeline for minutes after a switchover, but the name of the current WAL
-      -- segment already has the new timeline.
+      -- Also read the timeline from the name of the current WAL segment, because the control file keeps the old
+      -- timeline for minutes after a switchover.
       segment AS (
         SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
         FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name
@@ -3054,10 +3082,10 @@ SQL
 #   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
 #   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
 #                    until its initial synchronization has finished
-#   lacks_snapshots  Spock could give the copied slots a consistent snapshot, but does not, because the setting that
-#                    names their database is empty
-#   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` is the
-#                    parameter that requires them, `absent` lists their slots, and `others` is its value without them
+#   lacks_snapshots  spock.failover_slots_database is empty, so Spock gives a replica's copies of the slots no
+#                    consistent snapshot
+#   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` names the
+#                    parameter that requires them. `absent` lists their slots, and `others` lists the remaining slots
 IFS= read -rd '' SQL_INSTANCE_READINESS <<'SQL' || true
     WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
       standbys AS (
@@ -3124,8 +3152,8 @@ IFS= read -rd '' SQL_REPLICATION_METADATA <<'SQL' || true
           'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        -- Print row filters under the search path of the user, so that they match the text saved at earlier backups.
-        -- Changing the path is safe, because this query has already been parsed when the setting takes effect.
+        -- Switch to the user's search path, so that row filters are printed as in earlier backups and can be
+        -- compared. The switch is safe, because it takes effect only after this query has been parsed.
         WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
         GROUP BY 1),
       consumers AS (
@@ -3190,7 +3218,7 @@ SQL
 #   recorded_lsn   the position according to spock.progress, which may belong to such an earlier node too
 #   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
-#   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
+#   received_until, received_at_least   an upper and a lower bound for that time. Both equal last_applied if known
 IFS= read -rd '' SQL_PROGRESS <<'SQL' || true
     WITH applied AS (
         SELECT c.roident, max(c.timestamp) AS at
@@ -3267,10 +3295,10 @@ SQL
 
 # == has-commits.sql
 
-# Returns whether this instance has all of the given commits, {XID: TIME}, which were read from another instance of the
-# same node. A commit matches if its timestamp is the same. Some of Spock's own commits lose their timestamp in WAL
-# replay, so a transaction without one only has to be committed. That check needs a 64-bit transaction id, which is
-# found by counting back from the next id, because the given 32-bit ids wrap around.
+# Returns whether this instance has all of the given commits, {XID: TIME}, from another instance of the same node.
+# Commits are matched by their timestamps. Some of Spock's own commits lose their timestamp in WAL replay, so for those
+# it is enough that the transaction is committed. pg_xact_status needs a 64-bit transaction id, so each given 32-bit id
+# is extended by counting back from this instance's next id.
 sql_has_commits() {
   substitute_sql_parameters "$@" <<'SQL'
     SELECT to_jsonb(bool_and(CASE
@@ -3320,8 +3348,8 @@ get_incident_age() {
   echo "$((now > began ? now - began : 0))"
 }
 
-# Prints when the incident began, in epoch seconds. That is taken to be the start of the current recovery, or of the
-# earliest recovery attempt in the 24 hours before it.
+# Prints when the incident began, in epoch seconds. This is normally the start of the current recovery. If other
+# recoveries were attempted in the 24 hours before, it is the start of the first attempt.
 get_incident_start() {
   local current first file began
   if has_marker_file id; then
@@ -3348,21 +3376,21 @@ get_published_incident_start() {
 # application table.
 #   has_discards   Spock has discarded transactions
 #   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
-#   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
-#                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
-#   timelines      the timelines that have begun during the incident or in the day before it, each with the checksum
-#                  of its history file. That day is counted back from the node's last own commit before the recovery
-#                  (found by sampling), because a node with replicas stops committing when quorum is lost
+#   replayed       the range of transaction IDs that may have been applied twice after a crash or promotion, or null.
+#                  It is empty if this incident had a crash that is too far back to search
+#   timelines      the timelines that have begun since one day before the outage, with their history files' checksums.
+#                  A node with replicas stops committing when quorum is lost. So the outage is dated by the node's
+#                  last own commit before the recovery, which is found by sampling
 #   is_copy        this instance's data began as a copy of another instance or of a backup
 #
-# A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
-# repeated commit time, typically after later times. That is only a suspicion, for these reasons:
-# - Spock also repeats the latest time whenever it saves its progress. So only the WAL can tell whether the last commit
-#   before a crash was applied twice.
-# - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. That start is
-#   located by the node's own commits, because replicated commits carry the time of another node's clock.
-# - With delta-apply columns, an old time also reappears after any conflict. There, a repeat counts only if the crash
-#   lies between the two commits.
+# A replicated commit keeps its original commit time. So a commit that was applied twice shows up as a repeated commit
+# time, typically out of order. A repeated time is only a suspicion, for these reasons:
+# - Spock also repeats the latest commit time whenever it saves its progress. So only the WAL can tell whether the last
+#   commit before a crash was applied twice.
+# - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. The node's
+#   own commits are used to find that start, because replicated commits carry the time of another node's clock.
+# - With delta-apply columns, any conflict also repeats an old time. So in a database with such columns, a repeat
+#   counts only if the crash lies between the two commits.
 sql_find_irregularities() {
   substitute_sql_parameters "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
@@ -3412,10 +3440,11 @@ SQL
 
 # == describe-schema.sql
 
-# Returns this node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate.
-# Reads only the catalogs. Materialized views and sequences are left out, because each node has its own, and so are the
-# objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
-# is the form that is saved with a backup for later comparison.
+# Describes this node's schema, from the catalogs alone. Returns:
+#   schema    {OBJECT: {PART: DEFINITION}}, where a part is a column, an index, a grant and so on
+#   local     the tables that this node does not replicate
+#   digests   {OBJECT: {definition: HASH}}, a short form of both. Backups save it for a later comparison
+# Materialized views and sequences are left out, because each node has its own. So are the objects of extensions.
 #
 # Equal schemas can look different. Copying a node dumps its SQL expressions and parses them again, which moves casts
 # and parentheses. Nodes may also generate different names for constraints and indexes. So constraints and indexes are
@@ -3524,6 +3553,7 @@ find_service_container() {
   docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
 }
 
+# Prints `container ID` once the helper service for psql is running, or else the state of its Swarm task.
 probe_psql_service() {
   local service="$1"
   local container
@@ -3540,6 +3570,7 @@ inspect_postgres_service() {
   [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
 }
 
+# Prints the state of a Swarm service's task, such as Running or Failed.
 probe_service_task() {
   local service="$1"
   local state
@@ -3549,11 +3580,10 @@ probe_service_task() {
 
 # == configure-session.sql
 
-# Runs at the start of every Postgres session that these scripts open, and overrides any of the database's own settings
-# that could interfere. In particular, a custom search path could let a user-defined function shadow a built-in one,
-# and so run as the superuser.
-# Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
-# applications, and those that repair application rows, still wait.
+# Runs at the start of every Postgres session of these scripts, and overrides database settings that could interfere.
+# For example, a custom search path could make the superuser call a user's function instead of a built-in one.
+# Commits in this session do not wait for a synchronous standby, because that standby may be lost. Applications still
+# wait for the standby, and so do the repairs of their rows.
 IFS= read -rd '' SQL_CONFIGURE_SESSION <<'SQL' || true
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET ROLE NONE;
@@ -3573,15 +3603,15 @@ SQL
 
 # == merge-answers.jq
 
-# Reads the node metadata saved at the last backup, the facts about a database, and the instances' query results. Prints
-# two objects. The first is the facts merged with those results. The second has the nodes' replication metadata and
-# schemas, which are kept apart because they are large. Only compare_node_metadata_and_schemas needs them.
+# Merges the instances' query results into the facts that verification has about a database. Reads the node metadata
+# saved at the last backup, the facts, and the results. Prints the merged facts, and then a second object with the
+# nodes' replication metadata and schemas. Those are large, and only compare_node_metadata_and_schemas needs them.
 jq_merge_answers() {
   jq '
     # Merges the query results of each instance into the facts that verification has gathered about a database.
-    # Verification may make several attempts. For each primary, the first attempt'\''s sync event, latest commits and
-    # WAL segment are saved as `first`, and later attempts check whether those have arrived. If each attempt used new
-    # ones, the subscribers, replicas and archiver of a busy database might never be seen to catch up.
+    # Verification may make several attempts. The field `first` keeps each primary'\''s sync event, latest commits and
+    # WAL segment from the first attempt. Later attempts check whether those have been replicated or archived. With a
+    # new target in each attempt, a busy database might never be seen to catch up.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -3626,35 +3656,33 @@ jq_find_metadata_drift() {
     # backup, and `rebuilt` names a node that is known to have been rebuilt.
     def nodes: .metadata | keys[];
 
-    # Discards the metadata that the last backup saved, if no node still has the Postgres system identifier that was
-    # saved for it. The saved metadata is then assumed to belong to an earlier database with the same id.
+    # Discards the saved metadata if it belongs to an earlier database with the same id. That is assumed if every
+    # node'\''s Postgres system identifier differs from the one that the last backup saved.
     def drop_metadata_of_other_database:
       if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
       else .saved_metadata = {} end;
 
-    # True if $node has been rebuilt, and so has only the Control Plane'\''s default replication sets and sequences.
-    # Such a node has a different system identifier than at the last backup or, if no backup has recorded it, has been
-    # copied from another node. The other nodes, which have kept their disks and their metadata, are the
-    # `original_nodes`.
+    # True if $node has been rebuilt, and so has only the Control Plane'\''s default replication sets and sequences. A
+    # node counts as rebuilt if its system identifier has changed since the last backup. A node that no backup has
+    # recorded counts as rebuilt if it was copied from another node. All other nodes are the `original_nodes`.
     def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
       | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
     def original_nodes: nodes as $node | select(is_rebuilt($node) | not) | $node;
     def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-    # Returns the value that one `part` of the metadata of the rebuilt $node had at the last backup. Returns nothing if
-    # the same part has changed on a surviving node since then, because somebody has then changed it on purpose, and the
-    # saved value is out of date.
+    # Returns a value from the metadata that the last backup saved for the rebuilt $node. The argument `part` is the
+    # filter that selects the value. Returns nothing if that value has since changed on a surviving node: somebody has
+    # then changed it on purpose, so the backup is out of date.
     def saved_value($node; part):
       select(all(original_nodes as $other | (.saved_metadata[$other] | part) as $before
         | $before == null or $before == (.metadata[$other] | part); .))
       | .saved_metadata[$node] | part | values;
 
-    # Returns the nodes that were not rebuilt, starting with the one from which the rebuilt $node was copied. Where the
-    # last backup has saved no metadata for $node, its metadata is expected to match that of these nodes.
+    # Returns the nodes that were not rebuilt, starting with the source node of the rebuilt $node. If no backup has
+    # saved metadata for $node, these nodes show what its metadata should be.
     def model_nodes($node): .metadata[$node].source as $source | [original_nodes] | sort_by(. != $source)[];
 
-    # True if a sequence'\''s next value has not yet reached the one in $before, in the direction in which the sequence
-    # counts.
+    # True if a sequence is behind its earlier state $before. This also works for a sequence that counts down.
     def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
 
     def expected_sequence($node; $name):
@@ -3664,10 +3692,10 @@ jq_find_metadata_drift() {
     def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
     def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-    # Returns the replication sets that contain $table on a node. Spock puts a partitioned table into either `default`
-    # or `default_insert_only`, depending on how it was created, so both count as `default` for such a table. The choice
-    # does not matter, because rows replicate according to the sets of the partitions. The partitioned table must still
-    # be in some set, or Spock does not copy its partitions to a new node.
+    # Returns the replication sets that contain $table on a node. For a partitioned table, `default_insert_only` counts
+    # as `default`. Spock picks either, depending on how the table was created, and rows replicate according to the
+    # partitions'\'' sets anyway. A partitioned table in no set at all is still a problem, because Spock would not copy
+    # its partitions to a new node.
     def membership($table): . as $node_metadata | .tables[$table] | values
       | if $node_metadata.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
@@ -3693,7 +3721,7 @@ jq_find_metadata_drift() {
             + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
             + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
       + if .sets == [] then {text: "\($node) replicates \($table), which should be local to that node"}
-        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have the filter in this statement"}
+        elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), so this statement uses the filter of another node"}
         else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
       + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
@@ -3711,9 +3739,9 @@ jq_find_metadata_drift() {
       | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
         sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-    # True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, the
-    # subscriptions to and from that node get only the default sets. Another set is needed if the subscription had it at
-    # the last backup. If the backup has no such information, the subscriptions between surviving nodes are the model.
+    # True if $node should subscribe to the replication set $set of $provider. When the Control Plane adds a node, that
+    # node'\''s subscriptions get only the default sets, in both directions. The last backup shows which other sets a
+    # subscription needs. Without such a backup, the subscriptions between surviving nodes are the model.
     def should_subscribe($node; $provider; $set):
       if .saved_metadata[$node].subscriptions[$provider] and .saved_metadata[$provider].sets[$set] then
         any(.saved_metadata[$node].subscriptions[$provider].sets[]; . == $set)
@@ -3774,9 +3802,9 @@ jq_find_metadata_drift() {
 
 # == compare-schemas.jq
 
-# Prints a sentence for each difference between the schemas of a database's nodes. Reads `schemas`, with one {node,
-# schema, local} for each node. Skips the `local` tables, which some node does not replicate: find-metadata-drift.jq
-# reports those as a difference in replication sets.
+# Prints a sentence for each difference between the schemas of a database's nodes. The input's `schemas` has one {node,
+# schema, local} for each node. `local` lists the tables that the node does not replicate. Those tables are skipped
+# here, because find-metadata-drift.jq already reports them.
 # These sentences are a stored format: etcd keeps those that the operator has approved, so do not reword them.
 jq_compare_schemas() {
   jq '
@@ -3795,9 +3823,9 @@ jq_compare_schemas() {
 
 # == approvals.sh
 # The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
-# jobs, and must not approve a similar difference that appears later. So an ID is a hash of what the operator was shown,
-# and it can be applied only once. etcd keeps the IDs that have been applied to each database. If a later repair would
-# get such an ID, the hash is hashed again to give a new ID, so that the old command approves nothing.
+# jobs, and must not approve a similar difference later. So an ID is a hash of what the operator was shown, and can be
+# applied only once. etcd keeps each database's applied IDs. If a new repair would get an applied ID, the ID is hashed
+# again, so that the old command approves nothing.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
@@ -3805,9 +3833,9 @@ get_used_approval_ids() {
   retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
-# Prints the ID that the operator must pass to --approve to accept a difference, or fails. The ID is a hash of the
-# difference's `description`. Row repairs get their IDs in the same way, but from make_id in offer-choices.sql, because
-# their descriptions never leave Postgres.
+# Prints the ID that the operator must pass to --approve to accept a difference between nodes, or fails. The ID is a
+# hash of the argument `description`. make_id in offer-choices.sql does the same for row repairs, whose descriptions
+# never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash
@@ -3837,18 +3865,21 @@ jq_list_stopped_instances() {
 
 # == assess-database.jq
 
-# Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
-# no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
-# for --apply, and `is_settled`, which is false if waiting and checking again could change the result. `failovers` lists
-# the Patroni failovers that may have skipped commits, and so require a comparison of all tables.
+# Applies the verification rules to the facts about a database, without running any query. The input is an array of
+# objects, which are merged. Prints the database's report, which is the facts plus these fields:
+#   findings, status   what is wrong, and the database's verdict
+#   actions            what the script does about the findings with --apply
+#   is_settled         false if waiting and checking again could change the result
+#   failovers          the Patroni failovers that may have skipped commits, and so require a comparison of all tables
 jq_assess_database() {
   jq '
     # Lists the recent failovers of a database'\''s nodes that have not been checked for skipped commits. When Patroni
     # fails over by itself, a subscriber can skip the new primary'\''s first commits, and the replication positions soon
     # show no trace of that.
-    # Each promotion begins a timeline, and Patroni records its leader. If the leader is the same as on the previous
-    # timeline, it has only restarted, and nothing was skipped. If the leader is unknown, a failover is assumed. Patroni
-    # does not record the first timeline'\''s leader, but that is the only instance whose data is not a copy.
+    # Each promotion begins a timeline, and Patroni records that timeline'\''s leader. If two timelines in a row have
+    # the same leader, the leader has only restarted, and nothing was skipped. If a leader is unknown, a failover is
+    # assumed. Patroni records no leader for timeline 1. That leader is recognized as the only instance whose data is
+    # not a copy.
     def list_unchecked_failovers($primaries):
       [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
         | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders
@@ -3862,14 +3893,14 @@ jq_assess_database() {
     # applies is reported.
     # A rule can add these fields to its finding:
     #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
-    #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
-    #              every fault in the health of instances and replication, unless the fault is final
+    #   settles    the finding may clear by itself, so the script waits and checks again. This is the default for
+    #              faults of instances and replication, unless they have is_final
     #   note       rows may be missing even after the remedy, so this warning is saved, and all tables are compared
-    #   about      the values that tell this finding from others of its rule. The operator accepts a finding by these
+    #   about      the objects that the finding concerns, such as a slot. An acceptance covers only these objects
     #   action     what the script does about the finding with --apply
-    # Reads the etcd endpoints from a patroni.yaml, and returns the names of the voting members that are not among them.
+    # Returns the voting members of etcd that a patroni.yaml does not list. The input is that file'\''s etcd endpoints.
     # $voters is the output of list_voting_members.
-    def list_unknown_servers($voters):
+    def list_voters_not_in_config($voters):
       [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];
     # Lists each reason why the nodes of a database may have different rows, such as missed or discarded commits.
     # The input is the result of gather_row_divergence_evidence.
@@ -3894,19 +3925,23 @@ jq_assess_database() {
     def run_on($node; $sql): "run on \($node): \($sql)";
     def quoted: "\u0027\(.)\u0027";
     def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
+
+    # Whether the database was already in the state "failed" before the recovery.
     def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
+    # Reports why a database could not be checked at all.
     def not_inspected_rules:
       rule("skipped"; "excused"; .blocker == "skipped"; "skipped with --skip-verification"; empty),
       rule("elsewhere"; "unknown"; .blocker == "elsewhere";
         "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
       rule("unreadable"; "unknown"; .blocker == "unreadable";
-        "could not read it from the API"; "check the Control Plane log"),
+        "could not read the database from the API"; "check the Control Plane log"),
       rule("inspection-failed"; "unknown"; .blocker == "failed";
         "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
       rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-    # Since Control Plane 0.11, a stopped instance makes its database degraded.
+    # Checks the states that the API reports. The state "degraded" is no fault here if an instance does not answer,
+    # because since Control Plane 0.11, even a deliberately stopped instance causes that state.
     def database_rules:
       first(
         rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
@@ -3996,7 +4031,7 @@ jq_assess_database() {
           "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
         rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
           "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
-          "to discard it and have its rows compared, "
+          "to discard that transaction and have its rows compared, "
           + run_on($to; "\(set("spock.exception_behaviour"; "transdiscard")) \($enable)")) + {is_final: true},
         rule("disabled"; "broken"; $is_enabled == false; "\($it) is disabled"; run_on($to; $enable)),
         rule("subscriber-ahead"; "broken"; .progress[$from].lsn > $provider.sync_event;
@@ -4011,7 +4046,7 @@ jq_assess_database() {
           + {is_final: true, note: "\($to) may be missing rows of \($from), because its subscription had no slot"},
         ($provider.readiness.awaited_slots | rule("standby-slot"; "broken"; $is_behind and .;
           "\($it) waits for the standby of slot \(.absent), which \(.setting) names on \($from)";
-          "bring that standby back. To go on without it until you reset the setting, "
+          "bring that standby back. To go on without that standby until you reset the setting, "
           + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
         rule("dead-connection"; "broken";
           $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
@@ -4032,13 +4067,13 @@ jq_assess_database() {
         "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
     # Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node.
-    # The script waits and checks again, because a replicated DDL statement may still be on its way. If the difference
-    # comes from rebuilding the node, it waits only for a missing table, because nothing else would arrive by itself.
+    # The script waits and checks again, because a replicated DDL statement may still be on its way. On a rebuilt node,
+    # only a missing table can still arrive, so other differences are reported at once.
     def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
       + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
     # These rules check that a database which is healthy now would also survive the next failure without loss.
-    def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
+    def readiness_rules($db): (.readiness.etcd_hosts | list_voters_not_in_config($db.run.voters)) as $unknown
       | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
           "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
         rule("etcd-servers"; "at risk"; $unknown != [];
@@ -4051,6 +4086,7 @@ jq_assess_database() {
           "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
           + {about: [.node], note: "\(.node) may have discarded transactions without logging them"};
 
+    # Warns while a running Patroni may still have an outdated list of etcd members.
     def etcd_member_rules: rule("etcd-members-new"; "at risk"; .run.has_new_voters;
       "a running Patroni may not know the servers that have joined etcd"; "stop no server, and run bash recover.sh")
       + {about: []};
@@ -4066,6 +4102,8 @@ jq_assess_database() {
           "\(.id) would not take over, because it has the tag nofailover"; "remove the tag from its patroni.yaml")
           + {about: [.id]});
 
+    # Checks that a replica has its primary'\''s logical slots. Without them, subscribers would skip rows after a
+    # failover.
     def takeover_rules($db; $primary):
       ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
         - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
@@ -4080,17 +4118,16 @@ jq_assess_database() {
           $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true})
         + {about: [.id, $slots[]]};
 
-    # Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
-    # snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
-    # slots.
+    # Warns if a replica'\''s copies of the logical slots have no consistent snapshot, because a failover could then
+    # skip commits. A database with a single node has no subscribers, so it is not affected.
     def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
       .readiness.lacks_snapshots and ($db.nodes | length) > 1;
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
       "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
-    # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients. A
-    # node is also closed if somebody has resubmitted an old spec that still has the scripts'\'' pg_hba rule for closing
-    # it. The scripts have no record of such a node, so the suggested command has to include --database.
+    # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients.
+    # Resubmitting an old spec can also close a node, if that spec still has the scripts'\'' pg_hba rule. recover.sh
+    # does not know of such a node, so the suggested command then includes --database.
     def unfinished_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
           "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -4103,6 +4140,7 @@ jq_assess_database() {
       (.postponed_hosts[]
         | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
+    # Reports the replication slots that no subscriber uses.
     def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
       | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
         "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
@@ -4110,7 +4148,7 @@ jq_assess_database() {
 
     # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
     def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
-      rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
+      rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
     # A schema migration may still be replicating, so a difference is checked a second time before it is reported.
@@ -4125,9 +4163,9 @@ jq_assess_database() {
           as $text | rule("schemas-differ"; "repair"; true; $text; empty)
           + {about: $new, settles: (.earlier_differences == null)} end;
 
-    # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
-    # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
-    # decision, or that it refused to start. Only in the first case has it saved a new result in etcd.
+    # Whether the rows have been compared in this run. The field `comparison` has the repair script'\''s mode and exit
+    # status. Status 78 is ambiguous: the repair script is either waiting for a decision, or has refused to start. So
+    # status 78 counts only if the repair script has saved a new result in etcd.
     def is_compared: .comparison.mode == "apply"
       and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
@@ -4137,8 +4175,8 @@ jq_assess_database() {
           | "Patroni has failed over on \(.node) by itself, which can skip commits"),
         (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-    # The rules for the saved result of the last row comparison (`verdict`). Only the first that applies is reported,
-    # with all of its messages.
+    # Reports on the saved result of the last row comparison (the field `verdict`). Only the first rule that applies is
+    # reported, with all of its messages.
     def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
       [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
         "could not tell whether its nodes have missed any commits"; empty)],
@@ -4155,6 +4193,7 @@ jq_assess_database() {
     def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
       and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
 
+    # Reports on the database'\''s rows, and requests a row comparison if one is needed.
     def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
       | comparison_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
 
@@ -4188,10 +4227,11 @@ jq_assess_database() {
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
       ($replicas[] | snapshot_rules($db)),
       (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-    # Collect the warnings that rows may be missing (`notes`) which still have to be saved. A warning that is already
-    # saved is skipped, unless it comes from a health fault and the rows have been compared since it was saved. Rows are
-    # never compared during such a fault, so the fault must have happened again. Warnings that other hosts have left in
-    # etcd are always saved.
+    # Collect the warnings about missing rows (`notes`) that have to be saved:
+    # - each warning that is not saved yet
+    # - each warning that another host has left in etcd
+    # - a saved warning about a health fault, if the rows have been compared since. Rows are never compared during
+    #   such a fault, so the fault must have happened again
     | [.notes[]?] as $listed
     | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
     | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
@@ -4220,15 +4260,16 @@ jq_assess_database() {
 # ==== 10. Databases ===================================================================================================
 
 # == drift.sh
-# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
-# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
-# running. These functions delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
 
 # Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
 may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
+# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -4254,6 +4295,7 @@ list_local_instances() {
   done
 }
 
+# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -4269,17 +4311,17 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 # The restore plan lists everything that phases 1 to 4 will do. check.sh writes it, and phase 1 stores it in RUN_DIR.
 
 # Prints a field of the restore plan that phase 1 has stored for this recovery, or nothing if it cannot be read.
-read_stored_plan() {
+get_restore_plan_field() {
   local filter="$1"
   if [[ ! -e "${RUN_DIR}/restore-plan.json" ]]; then return 0; fi
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data is known to name the current primaries, because it cannot have missed a failover.
-# Earlier releases had no restore plan, and recorded this in the file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
+# had no restore plan, and recorded that fact in the marker file `current`.
 is_restored_data_current() {
   local rule
-  rule=$(read_stored_plan .promotion.rule) || abort
+  rule=$(get_restore_plan_field .promotion.rule) || abort
   [[ "${rule}" == 'keep-primaries' ]] || { [[ -z "${rule}" ]] && has_marker_file current; }
 }
 
@@ -4294,8 +4336,8 @@ has_requested_action() {
   is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
 }
 
-# Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
-# Then assesses that database again with the result, and updates REPORTS.
+# Runs the repair script for each database whose verification report asks for a row comparison. Then updates that report
+# in REPORTS with the result. The argument `mode` is `apply`, or `preview` for a dry run.
 compare_rows_where_needed() {
   local mode="$1"
   local to_compare database status failovers outcome report others
@@ -4324,7 +4366,7 @@ compare_rows_where_needed() {
 # shows which tables they wrote, so the repair script has to compare all tables.
 request_comparison_after_failover() {
   local database="$1"
-  info "Patroni has failed over by itself in database ${database}, which can skip commits, so this script asks for a comparison of all tables"
+  info "Patroni has failed over by itself in database ${database}, which can skip commits. All of its tables therefore need a comparison"
   OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
 }
 
@@ -4344,14 +4386,14 @@ get_comparison_result() {
 
 # == acceptance.sh
 
-# Flags the findings in REPORTS that the operator has accepted. If a database has other findings that can be accepted,
-# adds the --accept ID for them. `mode` is `preview` if the reports' new warnings about missing rows have not been saved
-# yet, and otherwise `apply`.
+# Updates the databases' verification reports (REPORTS) with the findings that the operator has accepted. A report with
+# further acceptable findings gets an --accept ID for them. The argument `mode` is normally `apply`. It is `preview` if
+# verification has not saved its new warnings about missing rows.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
-  # Offer no ID on any other host. --accept is given to recover.sh on the recovery host, which cannot query the
-  # databases that have to be verified elsewhere.
+  # Offer an --accept ID only on the recovery host, because only recover.sh on that host takes the option. A database
+  # that is verified on another host cannot be queried from there, so its ID would be useless.
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
   databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
   for database in ${databases}; do
@@ -4365,6 +4407,7 @@ mark_accepted_findings() {
   warn_of_unknown_acceptance_ids "${ids}"
 }
 
+# Prints a database's verification report, with a stable identity for each finding that the operator can accept.
 identify_findings() {
   local database="$1" mode="$2"
   local notes=''
@@ -4374,8 +4417,7 @@ identify_findings() {
   jq_identify_findings -c --arg database "${database}" --arg mode "${mode}" --arg notes "${notes}" <<<"${REPORTS}"
 }
 
-# Prints the --accept ID for those findings of a database's verification report that the operator has not accepted yet,
-# or nothing if there are none.
+# Prints the ID with which the operator can --accept a database's remaining findings, or nothing if none remain.
 get_acceptance_id() {
   local database="$1" report="$2"
   local unaccepted
@@ -4389,16 +4431,16 @@ warn_of_unknown_acceptance_ids() {
   local id
   for id in ${given//,/ }; do
     if is_listed "${id}" "${ids}"; then continue; fi
-    warn "--accept ${id} accepts nothing, because that ID has been used, or the findings have changed since it was shown"
+    warn "--accept ${id} accepts nothing. Either that ID has been used, or the findings have changed since it was shown"
   done
 }
 
 # == identify-findings.jq
 
-# Selects the verification report of $database, and gives an `identity` to each finding that the operator can accept.
-# That is its rule and the values that it is about, and never its wording. The saved warnings about missing rows ($notes)
-# are identified by their stored lines, which have timestamps. A preview has not saved its new warnings, so those are
-# taken from the report's actions.
+# Prints the verification report of $database, with an `identity` for each finding that the operator can accept. The
+# identity is the rule's name plus the affected objects, so an acceptance survives a change of wording. Warnings about
+# missing rows are instead identified by their saved lines ($notes), which have timestamps. If $mode is `preview`, the
+# new warnings have not been saved, so they are taken from the report's to-do list, `actions`.
 jq_identify_findings() {
   jq '
     select(.id == $database)
@@ -4410,10 +4452,11 @@ jq_identify_findings() {
 # == mark-accepted.jq
 
 # Reads a database's verification report, and sets `is_accepted` on the findings that the operator has accepted.
-# $id is the --accept ID for the remaining findings. If it is among the $given IDs, those findings are accepted too.
-# Otherwise it is offered as `acceptance_id`. If the accepted findings have changed, adds the action that saves them.
-# A finding that has disappeared loses its acceptance, unless the database is broken or could not be verified. In that
-# case some checks were skipped, so the finding may still apply.
+# $id is the --accept ID for the remaining findings. If the operator has passed that ID (in $given), those findings are
+# accepted too. Otherwise the ID is offered in the field `acceptance_id`. Any change adds the action `accept`, which
+# saves the accepted findings in etcd.
+# A finding that has disappeared loses its acceptance. The exception is a broken or unverified database: some of its
+# checks were skipped, so the finding may still apply.
 jq_mark_accepted() {
   jq '
     [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
@@ -4428,7 +4471,7 @@ jq_mark_accepted() {
 }
 
 # == report.sh
-# Prints the final table of the databases, and fails if one is broken.
+# Prints the final table of the databases, and adds their verdicts to the event log and the summary.
 
 report_databases() {
   local reports="$1"
@@ -4471,8 +4514,8 @@ require_healthy_databases() {
 
 # == format-database-table.jq
 
-# Formats an array of database reports as a table, with one line for each finding. Remarks below the table name the
-# databases whose rows were not compared, because `ok` alone would not reveal that, and say how to accept findings.
+# Formats an array of verification reports as a table, with one line for each finding. Remarks below the table say how
+# to accept findings. They also name the databases whose rows were not compared, because `ok` does not reveal that.
 jq_format_database_table() {
   jq '
     # Orders the names of hosts, nodes, instances and databases as people expect, with n2 before n10. In bash, sort -V
@@ -4491,7 +4534,7 @@ jq_format_database_table() {
       ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
       ($uncompared | map(select(.status == "ok").id) | select(. != [])
         | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))"),
-      ($acceptable[] | "Only if \(.id) should stay as the table describes it, accept these findings with: bash recover.sh --accept \(.acceptance_id)")' "$@"
+      ($acceptable[] | "To leave \(.id) as the table describes it, you can accept these findings with: bash recover.sh --accept \(.acceptance_id)")' "$@"
 }
 
 # == list-database-events.jq
@@ -4538,11 +4581,12 @@ finished, ${task}, and set up every server with the new bundle"
 # ==== 8. Swarm ========================================================================================================
 
 # == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
-# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". YAML that this
+# parser does not understand never blocks a recovery, because the checks object only to values that the parser has
+# found.
 
-# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
-# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+# Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
+# of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
 read_stack_file() {
   local file="$1"
   awk '
@@ -4618,8 +4662,8 @@ has_stack_variables() {
   has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
 }
 
-# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
-# expression.
+# Prints each value of a parsed stack file whose path matches an extended regular expression. A path looks like
+# /services/host-1/image.
 get_stack_values() {
   local stack="$1" pattern="$2"
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
@@ -4654,6 +4698,7 @@ advise_verifying_on_other_hosts() { :; }
 # Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
 # script, and of every script that starts it.
 
+# Tells the operator, for the confirmation prompt, which promoted nodes still have to resume replication.
 announce_unfinished_promotions() {
   local keys key scope
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
@@ -4696,8 +4741,8 @@ die_database_unreadable() {
 
 # == postgres.sh
 
-# Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
-# through `run`.
+# Runs SQL statements on an instance, and prints their results. For statements that change anything, call this function
+# through `run`, so that they are logged.
 query_instance() { query_with_reconnect 30 "$@"; }
 
 # == swarm/client-containers.sh
@@ -4728,7 +4773,7 @@ run_in_temporary_service() (
 
 # == swarm/database-services.sh
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
-# cannot deploy them again by itself: it does that only in a database update, which needs a running primary.
+# deploys them only in a database update. An update needs a running primary, so these scripts must deploy them first.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
@@ -4799,10 +4844,10 @@ create_swarm_object() {
 
 # == swarm/build-swarm-requests.jq
 
-# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
-# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
-# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
-# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+# Builds the Docker API requests that recreate a database's missing networks and services, as lines of KIND NAME BODY.
+# Reads the database's resources. $networks and $services list the existing names, one per line.
+# A network keeps its old subnet, because pg_hba.conf depends on it. A service is pinned to its host's new Swarm node id
+# from $nodes. It refers to networks by name, because their ids change. An instance in $stopped is scaled to 0.
 jq_build_swarm_requests() {
   jq '
     def listed($lines): IN($lines / "\n" | .[]);
@@ -4854,9 +4899,9 @@ record_approval_ids_as_applied() {
 
 # == losses.sh
 
-# Records in etcd that a promotion has been checked for skipped commits. After any promotion without this record,
-# verification compares all tables. `timeline` identifies the promotion by the Postgres timeline that it began, as
-# DATABASE:NODE/CHECKSUM, with the checksum of the timeline's history file.
+# Records in etcd that a promotion has been checked for skipped commits. Without this record, verification would compare
+# all tables. The argument `timeline` has the form DATABASE:NODE/CHECKSUM. CHECKSUM is that of the timeline history file
+# that Postgres wrote at the promotion.
 record_checked_timeline() {
   local timeline="$1"
   # Change: etcdctl put plan-recovery/timelines/<node>/<timeline>
@@ -4883,7 +4928,7 @@ save_acceptance() {
 
 # == verification.sh
 
-# Records that the schemas differ on purpose. `approval` is the --approve ID, followed by the differences in base64.
+# Records that the nodes' schemas differ on purpose. The argument `approval` is "ID DIFFERENCES", the latter in base64.
 accept_schema_differences() {
   local database="$1" approval="$2"
   local id differences
@@ -4930,8 +4975,8 @@ SQL
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
-# parallel jobs may each start a child.
+# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
+# apart.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -4957,7 +5002,7 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -4966,7 +5011,7 @@ stop_child_scripts() {
   done
 }
 
-# Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
+# Registers a function to run when the script exits. It uses a file, because a subshell cannot change EXIT_HOOKS.
 add_exit_hook() {
   local hook="$1"
   : >"${SHARED_SCRATCH}/exit-hook.${hook}"
@@ -4998,8 +5043,8 @@ write_file() {
   flush_to_disk "${path%/*}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -5007,14 +5052,14 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
-# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
-# that the operator has not confirmed.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
+# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
 
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
-# confirmed, so `effect` must include every value that `description` mentions.
+# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
+# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# - subject: what is affected (a host, a database or DATABASE:NODE)
+# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
@@ -5036,9 +5081,8 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
+# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
+# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -5060,8 +5104,8 @@ print_dry_run_detail() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -5077,8 +5121,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
-# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
+# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
+# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -5086,7 +5130,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
+  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
@@ -5103,9 +5147,9 @@ log_change() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -5140,7 +5184,7 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
 # Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
@@ -5163,10 +5207,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -5191,8 +5235,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -5203,15 +5246,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -5220,7 +5263,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -5229,7 +5272,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -5240,8 +5283,8 @@ take_lock() {
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -5259,9 +5302,9 @@ flush_to_disk() { with_timeout 600 sync --data -- "$@"; }
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already started it. The process
-# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
-# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
+# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
+# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -5274,8 +5317,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
-# working directory in /proc, which disappears as soon as it exits.
+# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
+# at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -5284,8 +5327,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
-# prompting process, so that the script releases its lock.
+# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
+# process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -5304,6 +5347,7 @@ print_still_working_notices() {
   done
 }
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -5321,7 +5365,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -5356,8 +5400,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -5382,20 +5426,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -5415,6 +5460,7 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
+# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
 has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
@@ -5426,8 +5472,8 @@ has_interface_with_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
-# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
+# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -5462,8 +5508,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -5481,8 +5527,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -5505,7 +5551,7 @@ is_machine_answering() {
   [[ "${port}" != 'silent' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -5519,8 +5565,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -5531,10 +5577,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -5569,6 +5614,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -5595,7 +5641,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+# Prints those of the given flags that this script was called with, and their values, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -5605,7 +5651,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+# Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -5618,11 +5664,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -5631,14 +5679,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -5664,6 +5712,7 @@ remind() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
@@ -5678,15 +5727,14 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
-# advice.
+# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -5704,10 +5752,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
-# termination of another as a failure.
+# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
+# another's termination as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -5733,8 +5781,8 @@ freeze_process_tree() {
 
 # == prompts.sh
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -5742,7 +5790,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -5764,8 +5812,8 @@ substitute_sql_parameters() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -5789,14 +5837,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -5808,7 +5856,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -5824,8 +5872,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -5834,10 +5882,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -5849,7 +5896,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -5858,21 +5905,21 @@ with_timeout() {
   return "${status}"
 }
 
-# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
 wait_for_process() {
   local seconds="$1" pid="$2"
   with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -5891,14 +5938,14 @@ poll_until() {
   done
 }
 
-# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
-# error that tells the operator what to do if waiting longer does not help.
+# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
+# the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -5911,7 +5958,7 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Prints the uptime at which a wait of that many seconds ends.
+# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
 get_deadline() {
   local seconds="$1"
   local now
@@ -5951,8 +5998,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -5970,6 +6017,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -6003,7 +6051,8 @@ require_commands() {
   done
 }
 
-# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
+# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
+# that command prints no version, the check passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -6019,7 +6068,7 @@ get_tool_version() {
   if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
 }
 
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
@@ -6028,6 +6077,7 @@ require_base_tools() {
   fi
 }
 
+# Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
@@ -6068,8 +6118,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
-# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
+# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
 step() {
   local title line
   local -a plan
@@ -6077,16 +6127,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
-  # screen it could be confused with the numbers of the scripts.
+  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
+  # number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
-    # an action that may not be needed, and the step reports the action itself if it happens.
+    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
+    # needed. The step reports the action itself if it happens.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -6117,8 +6167,8 @@ print_title() {
   fi
 }
 
-# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
-# is skipped if the previous script has already printed the same one.
+# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
+# previous script had a different title.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -6130,8 +6180,8 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
-# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
+# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
+# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
 assess_planned_effects() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
@@ -6158,6 +6208,7 @@ move_log_to_disk() {
   flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
 }
 
+# Records the script's errors, its exit status and its number of changes as events.
 end_run() {
   local status="$1"
   local changes errors
@@ -6188,7 +6239,7 @@ begin_run() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
-  find_terminal_relay
+  find_sudo_process
   start_heartbeat
   SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
@@ -6224,13 +6275,14 @@ report_failed_command() {
   report_failed_read "${status}" "${line}"
 }
 
+# Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
 report_interrupt() {
   local status="$1"
   advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
-# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+# Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
 clean_up() {
   local status="$1"
   local hook
@@ -6249,8 +6301,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
-# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
+# killed, a tool that it left running still keeps a new run from starting.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")

@@ -5,15 +5,15 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
-# Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
-# If a database node or instance is waiting for this host, its last step starts databases/promote.sh.
+# Only the host's etcd membership is replaced. The old etcd/ is set aside, not deleted.
+# If a database node or instance is waiting for this host, this script's last step starts databases/promote.sh.
 # Cannot be undone: promoting a database replica that was waiting for this host, or replacing its Swarm node.
 #
 # Options:
 #   --apply   make the changes
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
-#   --recovery-host HOST   the server on which quorum was restored, unless the inventory names it
-#   --address ADDRESS   this machine's IP address, if the inventory has another
+#   --recovery-host HOST   the server on which quorum was restored; not needed if the inventory names it
+#   --address ADDRESS   this machine's IP address, if it is not the one in the inventory
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
@@ -23,17 +23,18 @@
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
 #
 # Contents. Search for a heading to go there.
-#   ---- values       what comes from the inventory. Below them, this script is the same on every host
+#   ---- values       the values from the inventory. Everything below them is the same on every host
 #   ---- main         the list of preflight checks, and the list of steps. Start here
 #   #### Steps        every change on the usual path, in the order of the steps
-#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Checks       what the usual path reads and requires. A review of that path can stop here
 #   #### Rarer paths  what only an unusual incident or a failure reaches
 #   #### Helpers      messages, options, waits and files, which all scripts share
 #   ---- runtime      the dry run, the lock, the log and error handling, which the scripts share
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
-# ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
-# @function:line is where it is made. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+# A ! marks a change that cannot be undone. @function:line says where in this script the change is made.
+# {a,b} stands for each of a and b, and ... stands for further arguments. $x and <x> are known only at run time.
+# Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   leave_old_cluster:
 #       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
@@ -62,7 +63,7 @@
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:11
 #   update_all_patroni_addresses:  [rarely, if this host or the recovery host has moved]
-#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:9
+#       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @update_patroni_addresses:10
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
 #   start_member:
 #       docker service update --replicas 1 ... --mount-add <start guard> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:9
@@ -190,7 +191,7 @@ select_hosts() { select_other_recovery_host; }
 
 preflight() {
   require_expected_host_and_tools
-  require_working_disk_and_clock
+  require_usable_machine
   require_quick_name_lookup "${ADDRESS}"
   require_commands 'etcdctl'
   require_api_certificates
@@ -204,7 +205,7 @@ preflight() {
   MEMBERSHIP="${LAST_STATE}"
   if [[ "${MEMBERSHIP}" == 'voter' ]]; then
     exit_if_already_rejoined
-    require_data_of_this_recovery
+    require_disk_that_joined_cluster
   else
     require_reattachable_host
     require_no_other_learner
@@ -262,13 +263,13 @@ describe_effects() {
 }
 
 exit_if_already_rejoined() {
-  # Without a .done file, the previous run of this script was interrupted, and has to be finished.
+  # A missing .done marker file means that the previous run of this script was interrupted, so this run must finish it.
   if is_recovery_dir_current && ! compgen -G "${RUN_DIR}/*.done" >/dev/null; then return; fi
   if is_service_start_allowed && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
 # Exits unless a host that is already a voting member still has the disk with which it joined.
-require_data_of_this_recovery() {
+require_disk_that_joined_cluster() {
   if is_service_start_allowed || { is_recovery_dir_current && is_original_etcd_moved_aside; } \
     || has_joined "${HOST}" "${API_URL}"; then
     return
@@ -297,8 +298,8 @@ require_no_other_learner() {
   fi
 }
 
-# Reports any server that is still running the old cluster. The script continues despite this split brain, because the
-# way to end it is to reattach the old cluster's members.
+# Reports any server that is still running the old cluster. The script continues despite this split brain, because
+# reattaching the old cluster's servers is what ends the split brain.
 report_old_cluster() {
   local voters hosts host
   voters=$(get_voters)
@@ -312,15 +313,15 @@ pin_service_to_new_node() {
   pin_service_here
 }
 
+# Stops this host's Control Plane, sets its old etcd data aside, and configures it to join the restored cluster.
 leave_old_cluster() {
   create_recovery_dir
   forget_lost_host_decision "${HOST}"
   block_service_start
   stop_returning_service
   if is_original_etcd_moved_aside; then
-    # An earlier run of this script may just have turned this host from a learner into a voting member. Quorum then
-    # depends on this host, so it must restart with its current data. If etcd does not answer, assume that this has
-    # happened.
+    # An earlier run of this script may have made this host a voting member. Quorum then depends on this host, so it
+    # must keep its current data. If etcd does not answer, assume that this host is a voting member.
     MEMBERSHIP=$(probe_etcd_member_role "${HOST}") || MEMBERSHIP='voter' # no answer suggests that quorum needs this host
     if [[ "${MEMBERSHIP}" == 'voter' && -d etcd/member/wal ]]; then return; fi
   else
@@ -334,9 +335,9 @@ leave_old_cluster() {
   remove_stale_learner "${HOST}"
 }
 
-# Edits generated.config.json so that the Control Plane rejoins through the recovery host: sets the etcd mode to
-# `client`, with the recovery host as endpoint. A Control Plane that starts as a server and finds this mode joins the
-# cluster with its existing credentials.
+# Edits generated.config.json so that the Control Plane rejoins through the recovery host. The etcd mode becomes
+# `client`, and the endpoint becomes the recovery host. When a server starts and finds that mode, it joins the cluster
+# with its existing credentials.
 point_config_at_recovery_host() {
   jq -c --arg endpoint "${RECOVERY_ETCD}" '.etcd_mode = "client" | .etcd_client.endpoints = [$endpoint]' \
     generated.config.json >"${SCRATCH}/config"
@@ -348,6 +349,7 @@ point_config_at_recovery_host() {
   run flush_to_disk .
 }
 
+# Starts this host's Control Plane, which then joins the restored etcd cluster. Exits if its API does not come up.
 start_member() {
   local problem
   create_recovery_dir
@@ -374,10 +376,9 @@ start_member() {
 
 # == changes.sh
 
-# Prints the changes that a step may make, or those of all steps if the argument is empty, with current addresses and
-# values filled in. A row of CHANGES has four fields: the step's function, the option that the change needs, the
-# conditions of the step, and the change. The list for one step omits its conditions, because a dry run shows a step
-# only when they are met.
+# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
+# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
+# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change
@@ -395,8 +396,8 @@ show_planned_changes() {
   done
 }
 
-# Replaces each %{NAME} in a text, and then each %{TABLE[key]}, with the variable's value. A variable that has no value
-# yet is printed by its name. The text is never run as shell code.
+# Replaces each %{NAME} and %{TABLE[key]} in a text with that variable's value, without running the text as shell code.
+# If a variable has no value yet, its name is printed instead.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -413,16 +414,16 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
+# its variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
 has_any_address_changed() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
 
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
+# Replaces the former address of each moved host with its new address, in the lines that match a pattern. Reads standard
+# input, and prints all lines.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -453,8 +454,8 @@ create_marker_file() {
 
 has_finished_phase_4() { has_finished_job "${RUN_DIR}" start; }
 
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
-# superseded, so they can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless it already exists. Marks all earlier recoveries on this host as
+# superseded, so that they can no longer be resumed or rolled back.
 create_recovery_dir() {
   local directory suffix
   if is_recovery_dir_current; then return; fi
@@ -471,6 +472,7 @@ create_recovery_dir() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
+# Creates the directory that the start guard requires, so that this host's Control Plane can start.
 allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
   run flush_to_disk plan-recovery/joined
@@ -483,15 +485,16 @@ block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 #
 # Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
 # have to say so only once.
-# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host. Every other host is
-# expected to return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry
-# is deleted when its host is back or has been removed, and all entries expire with the recovery. A recorded decision
-# lets a promotion proceed without that host, even with --yes, but never counts as the confirmation of a removal.
+# Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
+# - Every other host is expected to return.
+# - An option or an answer changes the decision only for the hosts that it names.
+# - A decision is deleted when its host is back or has been removed, or when the recovery ends.
+# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means
-# that there are no decisions.
+# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
+# that key.
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -504,8 +507,8 @@ load_lost_host_decisions() {
   for entry in ${entries}; do LOST_HOST_ACTION_OF["${entry%=*}"]="${entry#*=}"; done
 }
 
-# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
-# come back after all, or once a replacement with the same name has joined.
+# Forgets the operator's decision to replace or retire a host. The decision no longer applies once the host has come
+# back after all, or once its replacement has joined.
 forget_lost_host_decision() {
   local host="$1"
   local record=''
@@ -549,7 +552,7 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+# Kills the Control Plane's containers, because it ignores SIGTERM without quorum. That is safe: etcd survives crashes.
 kill_containers() {
   local containers id
   containers=$(get_containers)
@@ -583,8 +586,7 @@ start_returning_service() {
 }
 
 # Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
-# error yet.
+# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -593,15 +595,15 @@ require_no_service_error() {
   if [[ "${error}" == Pending* ]]; then
     # Swarm stops trying to schedule a task if its service is updated while the task's node is down.
     die 75 "${service} does not start: ${error}" \
-      "if its node is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
+      "if the Swarm node of the service is Ready in docker node ls, run on a manager: docker service update --force --detach --no-resolve-image ${service}. Otherwise, restart Docker on that node. Then run this script again"
   elif [[ -n "${error}" ]]; then
     die 75 "${service} does not start: ${error}" \
       "correct the cause (docker service logs ${service} may say more), then run this script again"
   fi
 }
 
-# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
-# trying if it fails once to rejoin the Swarm after --force-new-cluster was run on another manager.
+# Prints the state of a returning host's API, or why no container is running. The state "swarm error" is permanent. It
+# means that Docker has failed to rejoin the Swarm after --force-new-cluster on another manager, and has stopped trying.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -615,6 +617,7 @@ probe_returning_service() {
 
 # == swarm/docker.sh
 
+# Prints the IDs of the running containers of this host's Control Plane.
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
 
 # Prints a service's replica count. It does not wait for the Swarm to find a leader.
@@ -628,8 +631,8 @@ probe_replicas() {
 # == set-aside.sh
 # A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
-# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
+# Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
+# attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
 set_aside() {
   local name target attempt
   for name in "$@"; do
@@ -670,9 +673,9 @@ copy_atomically() {
 # State in plan-recovery/, on disk or in etcd: cleared
 
 # == credentials.sh
-# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
-# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
-# leave a member that cannot start, and in a cluster of two members that loses quorum.
+# Protects the credentials of a joining or reattached host against a power failure. The Control Plane does not fsync
+# them, so Linux may keep them only in memory for 30 s. By then the host is a voting member of etcd. A power failure
+# would leave a member that cannot start, and a cluster of two members would lose quorum.
 
 # Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
 # writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
@@ -699,8 +702,8 @@ make_credentials_synchronous() {
   fi
 }
 
-# Tells the operator of a client host to run sync after the join. A client host is joined by a script on the recovery
-# host, which cannot flush the client's disk. A server needs no advice, because it runs its own script, which does.
+# Tells the operator of a client host to run sync after the join. A script on the recovery host joins a client host, and
+# cannot flush that host's disk. A server needs no such advice, because its own join script flushes the disk.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
@@ -717,7 +720,7 @@ flush_credentials() { run flush_to_disk generated.config.json certificates/* cer
 
 # == etcd-client.sh
 
-# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
+# Removes the etcd learner that a server's failed join has left behind. That learner would block every later join.
 remove_stale_learner() {
   local host="$1"
   local ids id
@@ -727,6 +730,7 @@ remove_stale_learner() {
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
+# Tells the operator how many servers are voting members, and how many server failures the cluster can survive.
 report_fault_tolerance() {
   local count="$1"
   local state
@@ -740,15 +744,15 @@ report_fault_tolerance() {
   advise "${state}"
   record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
-  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
-  # recover.sh runs the scripts, only the final verification therefore warns about having two.
+  # Under recover.sh, only the final verification warns about two voting members. Before then, two are normal, because
+  # recover.sh adds the servers one at a time.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own record.
+# Prints the prefix of all the Control Plane's etcd keys (its etcd_key_root), which is usually empty. To find the
+# prefix, this searches for the key that ends in /hosts/HOST.
 get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
@@ -759,7 +763,7 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+# Prints the Control Plane's value for an etcd key such as /databases/ID, or nothing. Decompresses large values.
 get_control_plane_etcd_value() {
   local key="$1"
   local root
@@ -784,6 +788,7 @@ must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${H
 
 # == join.sh
 
+# Waits until this server is a voting member and healthy, and reports how many failures the cluster can now tolerate.
 verify_rejoined_server() {
   local count
   flush_credentials
@@ -807,9 +812,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
-# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
-# answer on its own API.
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API lists a dead host as
+# healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or answer on its own
+# API.
 probe_health_of_hosts() {
   local since="$1"
   local statuses
@@ -817,6 +822,7 @@ probe_health_of_hosts() {
   query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
+# Prints `healthy`, or the problem of one host (see probe_health_of_hosts).
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
   local entry state updated_at reported api_state
@@ -832,7 +838,7 @@ probe_host_health() {
   fi
 }
 
-# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
+# Reads one health status per line, and prints the first unhealthy status. If there is none, prints `healthy`.
 print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # ==== 8. Swarm ========================================================================================================
@@ -852,26 +858,26 @@ has_image() {
 
 # Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
 # on a Swarm worker.
-probe_own_image() {
+probe_control_plane_image() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
-# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
-# only a warning, because most hosts have a registry.
+# Tags the Control Plane's image on this machine, so that its service can start without a registry. Such a service asks
+# for NAME:TAG, but Docker knows an image that Swarm has pulled only by its digest. A failure only causes a warning,
+# because most hosts have a registry.
 tag_own_image() {
   local image
-  if image=$(retry_once probe_own_image); then
+  if image=$(retry_once probe_control_plane_image); then
     tag_image "${image}"
   else
-    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+    warn "could not check that the image of ${SERVICE} has its tag. Without a registry, the service needs that tag to start: see no-registry.md"
   fi
 }
 
-# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
-# because the operator may have pulled that image for an upgrade.
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If NAME:TAG already points to another image, warns and leaves the
+# tag alone: the operator may have pulled that image for an upgrade.
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
@@ -889,7 +895,7 @@ tag_image() {
   pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
   tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
   if [[ "${pinned_id}" != "${tagged_id}" ]]; then
-    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change the version of the Control Plane. Unless you are upgrading, run: docker tag ${image} ${tag}"
   fi
 }
 
@@ -914,10 +920,10 @@ has_tag() {
 # the etcd key plan-recovery/cleared/HOST. Removing the host's instances again deletes that key.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-# Prints nothing unless this host still has to set the data of its dropped instances aside. On the recovery host, prints
-# the directories to move. On any other host, prints the databases that are waiting for this host to confirm in etcd
-# that it has moved their directories. The recovery host need not confirm anything, because the script that adds the
-# instances back runs there, and inspects the disk itself.
+# Prints the work that is left in setting aside the data of this host's dropped instances, or nothing:
+#   - on the recovery host, the directories to move
+#   - on any other host, the databases that are waiting for this host to confirm the move in etcd
+# The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
 list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -927,8 +933,8 @@ list_pending_instance_cleanup() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. etcd's list of removed hosts is not proof of
-# that, because it is written before the API request, which may fail. So each database's current spec is checked too.
+# Prints the directories of this host's dropped instances. Checks each database's current spec as well as etcd's list of
+# removed hosts. That list alone proves nothing, because it is written before the removal request, which may fail.
 list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
@@ -959,10 +965,10 @@ read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits. They
-# are all read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
+# Prints these scripts' own etcd keys, Patroni's keys and the Control Plane's instances as one JSON object, or exits.
+# All are read at the same etcd revision. Any arguments are further key prefixes to read. See jq_decode_records.
+# The first attempt uses KEY_ROOT, the prefix of the Control Plane's keys, or else no prefix, which is the usual case.
+# Looking the prefix up takes another etcd login, so that is done only if the first attempt fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_etcd_database_state() {
   local records root
@@ -989,11 +995,10 @@ read_etcd_state_under_key_root() {
 
 # == decode-records.jq
 
-# Decodes the etcd keys that read_etcd_database_state has fetched. Reads etcd's response, and then the decompressed
-# contents of its gzipped values. Prints one object with Patroni's keys, the instances, and a field for each key prefix
-# below plan-recovery/. Prints nothing if $root is not the Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before, but must not inherit the old quarantine. So it
-# counts as quarantined only if its creation time matches the one that was saved with the quarantine.
+# Turns the raw etcd keys that read_etcd_database_state has fetched into one JSON object. The object has Patroni's keys,
+# the instances, and a field for each folder of keys below plan-recovery/.
+# The first input is etcd's response. Each further input maps a gzipped value in that response to its contents.
+# Prints nothing if $root is not the Control Plane's key prefix.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -1007,6 +1012,8 @@ jq_decode_records() {
       + ([("accepted baselines cleared holds losses promotions quarantine removed repairs restore retired schemas",
           "set-up timelines verdicts" | . / " ")[]
         as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    # Ignore a quarantine whose saved creation time differs from the instance'\''s. An instance that was removed and
+    # added again has the same id, but must not inherit the old quarantine.
     | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
       | select($record.created_at == .created_at) | . + $record]' "$@"
 }
@@ -1052,8 +1059,8 @@ die_database_unreadable() {
 
 # == list-dropped-directories.jq
 
-# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
-# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
+# Selects the directories of database $id's dropped instances from $directories. Reads the database's stored spec. An
+# instance is dropped if the spec no longer places its node on $host. Each directory is named DATABASE-NODE-HASH.
 jq_list_dropped_directories() {
   jq '
     [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
@@ -1065,10 +1072,11 @@ jq_list_dropped_directories() {
 # ==== 10. Databases ===================================================================================================
 
 # == drift.sh
-# Reports databases and instances that were created or deleted after the restored etcd data was written. That can happen
-# if the data came from a backup, or from a server that was cut off by a network partition while the others kept
-# running. These functions delete nothing.
+# Reports databases and instances that were created or deleted after the restored etcd data was written. The restored
+# data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
+# delete nothing.
 
+# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -1094,8 +1102,8 @@ list_local_instances() {
   done
 }
 
-# Warns about each instance on this host that the restored etcd data does not list, and saves the warning in etcd. Such
-# an instance has no etcd user, so its node chooses a primary without it, even though it may have the newest commits.
+# Warns about each instance on this host that is missing from the restored etcd data, and saves the warning in etcd.
+# Such an instance may have the newest commits, but it has no etcd user, so its node chooses a primary without it.
 warn_of_unknown_instances() {
   local instances unknown when scope instance warning
   instances=$(read_etcd_database_state | jq -c .instances)
@@ -1113,6 +1121,7 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
+# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -1122,8 +1131,8 @@ describe_unknown_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# Warns of the instances and databases that are deployed, but missing from the restored data. That is not an error,
-# because the recovery must continue either way. Verification compares them again when all hosts are back.
+# Warns about deployed instances and databases that are missing from the restored etcd data. This is only a warning,
+# because the recovery must continue either way. Verification repeats the check when all hosts are back.
 report_unknown_databases() {
   local unknown database advice
   warn_of_unknown_instances
@@ -1172,14 +1181,15 @@ describe_how_to_stop_instances() {
 # == promote-script.sh
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
-# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
+# Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
+# are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
 run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
+# Prints the etcd keys of all holds, quarantines and unfinished promotions.
 list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
@@ -1204,19 +1214,20 @@ require_expected_host_and_tools() {
   require_machine_id
 }
 
+# Exits if this machine does not have the inventory's address for HOST, either on an interface or through NAT.
 require_host_address() {
   local translation
   if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
     translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+      "run this script on ${HOST}; if its address has changed, add --address with one of this machine's addresses (ip -o address). ${translation}"
   fi
   require_hairpin_nat
 }
 
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
+# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -1224,12 +1235,13 @@ require_machine_id() {
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+      "run this script on ${HOST}; if this machine replaces ${HOST}, run: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
   fi
 }
 
 # == swarm/service.sh
 
+# Exits if Docker, which runs the Control Plane, is not installed.
 require_service_manager() { require_commands 'docker'; }
 
 # Exits unless the Control Plane's service has the inventory's data directory and ports. With the wrong ports, a healthy
@@ -1239,14 +1251,14 @@ require_service_matches_inventory() {
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
     # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
-    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
+    # quorum. If the read fails, skip the check: phase 1 repeats it later, in require_startable_service.
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
   require_container_matches_inventory "${container}"
 }
 
-# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+# Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
 require_container_matches_inventory() {
@@ -1262,8 +1274,8 @@ require_container_matches_inventory() {
   require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
-# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
-# that parent, the inventory's path is still mounted, but may contain an old copy.
+# Exits if PGEDGE_DATA_DIR differs from the inventory's data directory. Checking the mounts is not enough: the data may
+# have moved within a mounted parent directory, and left an old copy at the inventory's path.
 require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
@@ -1279,7 +1291,7 @@ require_data_dir_matches_inventory() {
   fi
 }
 
-# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+# Exits if the Control Plane's ports differ from the inventory's. Its environment overrides its configuration file.
 require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -1310,6 +1322,7 @@ get_config_path() {
   map_container_paths "${mounts}" <<<"${path}"
 }
 
+# Succeeds if one of the given mount sources is the data directory, or a parent of it.
 has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
@@ -1324,9 +1337,8 @@ has_mount_covering_data_dir() {
 # ==== 2. Addresses ====================================================================================================
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. To a script, that looks like the
+# wrong machine, or like a changed address. So the operator lists such addresses in /etc/plan-nat-addresses.
 
 list_nat_addresses() {
   local address
@@ -1350,14 +1362,15 @@ is_own_address() {
   return 1
 }
 
+# Prints how to declare that an address reaches this machine through NAT.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
+# on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1371,11 +1384,10 @@ require_hairpin_nat() {
 
 # == swarm/power-cut.sh
 
-# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate.
-# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
-# takes 20 s to answer without a Swarm leader. The argument is `force-new-cluster` if the calling script can run "docker
-# swarm init --force-new-cluster", which renews an expired certificate.
-require_working_disk_and_clock() {
+# Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
+# the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
+# directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
@@ -1388,12 +1400,12 @@ require_working_disk_and_clock() {
     return
   fi
   require_clock_in_cert_validity "${certificate}" \
-    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+    'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
-# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
-# Docker cannot restart its manager with that certificate.
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. (A
+# Swarm without a leader renews no certificates itself.) That command needs this manager to be still running, because
+# Docker cannot restart a manager whose certificate has expired.
 can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
@@ -1406,8 +1418,8 @@ can_renew_expired_swarm_cert() {
   is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
 }
 
-# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
-# Swarm would not start the service here. Takes the output of "docker service inspect".
+# Exits if a service's node.hostname constraint does not match this machine, because Swarm would not start the service
+# here. That happens when a machine is renamed. The argument is the output of "docker service inspect".
 require_placement_matches_host() {
   local service="$1"
   local constraints
@@ -1467,14 +1479,14 @@ require_writable_directory() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. Permanent errors are recognized by their message, because Docker has no separate
-# exit status for them.
+# Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
+# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
+# recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
+  # Allow more time for --constraint-add, which pins a service to a manager that has just joined. The join of a manager
+  # in another region can block changes to the Swarm for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -1505,6 +1517,7 @@ docker_once() { with_timeout 30 'docker' "$@"; }
 # Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
+# Prints a value from the cached output of "docker info". The argument is a jq filter.
 get_docker_info() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
@@ -1525,13 +1538,14 @@ get_latest_container() {
 }
 
 # == swarm/repetition.sh
-# Decides whether a Docker command that has timed out can be retried, because it may have taken effect anyway. Most are
-# safe to repeat. But a second --force restarts a service again, a second --constraint-add adds a duplicate, and after a
-# second --mount-add, Swarm never schedules the task that is waiting for a lost server. The other commands that are
-# checked here fail when they are repeated.
+# Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
+# commands are safe to repeat. The exceptions are:
+# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
+#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
 
-# If the given Docker command is a service update that must not run twice, prints the service's current spec. After a
-# timeout, comparing the spec shows whether the update has taken effect.
+# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
+# update has taken effect. For any other Docker command, prints nothing.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then
@@ -1539,8 +1553,8 @@ get_spec_before_update() {
   fi
 }
 
-# Prints `done` if a Docker command has taken effect although it reported a failure, or `repeatable` if it may be run
-# again.
+# Checks a Docker command that has reported a failure. Prints `done` if it has taken effect anyway, or `repeatable` if
+# it may be run again.
 probe_docker_command_effect() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
@@ -1563,7 +1577,7 @@ probe_docker_command_effect() {
   esac
 } 2>/dev/null
 
-# Prints `if_present` if a Swarm service exists, and `if_absent` if it does not. Fails if Docker cannot tell.
+# Prints the second argument if a Swarm service exists, and the third if it does not. Fails if Docker cannot tell.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1592,8 +1606,8 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
+# Sends a GET request to the API, and prints the response as filtered by a jq program. If jq fails or prints nothing,
+# logs the reason and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
@@ -1625,8 +1639,8 @@ probe_api() {
   esac
 }
 
-# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+# Reads the list of hosts from the API, or fails. Sets HOST_RECORDS (the list as JSON), REGISTERED_HOSTS (the host IDs)
+# and HOST_STATES (a line ID STATE SWARM_NODE_ID ADDRESS... for each host).
 read_host_records() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -1638,6 +1652,7 @@ read_host_records() {
   detect_new_server_addresses "${HOST_STATES}"
 }
 
+# Like read_host_records, but exits with an error if the API does not answer.
 load_host_records() {
   if ! read_host_records; then
     die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
@@ -1652,6 +1667,7 @@ get_registered_swarm_node_id() {
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
 }
 
+# Succeeds if the Control Plane has a record of the host.
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
@@ -1663,8 +1679,8 @@ get_host_field() {
   jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_RECORDS}"
 }
 
-# Exits unless this host's clock is within 15 s of the recovery host's.
-# The Control Plane lists a host whose clock is 30 s off as unreachable.
+# Exits unless this host's clock is within 15 s of the recovery host's. At a difference of 30 s, the Control Plane would
+# list this host as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
   header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
@@ -1693,8 +1709,8 @@ require_api_certificates() {
 
 # == credentials.sh
 
-# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports them
-# for etcdctl.
+# Exits unless the etcd credentials in the data directory, or in an extracted backup, are this host's own. Exports the
+# credentials for etcdctl.
 require_credentials() {
   local directory="$1" fix="$2"
   local damage
@@ -1718,10 +1734,10 @@ describe_damaged_credentials() {
   local damaged
   damaged=$(list_damaged_credential_files "${directory}") || return
   if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits with a simpler fix if ca.crt is the only damaged file: it is the same on every host, so it can just be copied.
+# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -1743,7 +1759,7 @@ list_damaged_credential_files() {
   echo "${damaged}"
 }
 
-# Succeeds if a file can be read, but lacks the text with which it should end.
+# Succeeds if a file is readable but cut short, which means that it lacks the given ending (a regular expression).
 is_file_truncated() {
   local file="$1" ending="$2"
   local text
@@ -1770,8 +1786,8 @@ load_credentials() {
 
 # == run-directory.sh
 
-# Succeeds if a marker file exists: a file in RUN_DIR whose existence records one fact. To learn how far a recovery has
-# come, use get_recovery_state instead.
+# Succeeds if the named marker file exists in RUN_DIR. Each marker file records one fact. To learn how far a recovery
+# has come, use get_recovery_state instead.
 has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1783,9 +1799,9 @@ exit_already_done() {
   exit 0
 }
 
-# Succeeds if this bundle may continue the recovery with the given ID. That is so if it began on RECOVERY_HOST, with this
-# bundle or with one that differs only in its timeouts. Such bundles have different plan IDs (PLAN) but the same
-# PLAN_FAMILY, a digest that each new recovery ID contains.
+# Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
+# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
+# the digest PLAN_FAMILY, which is part of each new recovery ID.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -1804,9 +1820,9 @@ is_recovery_dir_current() {
   has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned
 }
 
-# Succeeds if the start guard lets this host's Control Plane start. The guard requires a directory that exists only on
-# hosts whose etcd data belongs to this recovery, so a server with old data stays down. That directory is outside
-# RUN_DIR, so that deleting RUN_DIR to free space never keeps a service from starting.
+# Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
+# which a server with old etcd data lacks. The directory is outside RUN_DIR, so that the service can still start after
+# someone deletes RUN_DIR to free space.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 # Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.
@@ -1824,7 +1840,7 @@ require_restored_cluster() {
   fi
   if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored with this bundle" \
-      "${finish}. If another server is the recovery host, run that command there. If quorum was never lost, just start the hosts that are down"
+      "${finish}. If another server is the recovery host, run recover.sh there. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   require_matching_recovery_number
@@ -1837,10 +1853,11 @@ require_accepted_login() {
     die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
   elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
     die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+      "correct the clock (date). If the clock is right and the certificates are damaged, ${REJOIN_ADVICE}"
   fi
 }
 
+# Exits if --incident names a different recovery than the one in RUN_DIR.
 require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
@@ -1852,10 +1869,11 @@ require_matching_recovery_number() {
 
 # == etcd-client.sh
 
+# Runs etcdctl with the default timeout.
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
+# Runs etcdctl with a timeout in seconds. On failure, saves etcdctl's arguments and the calling line numbers in a file.
+# report_failed_read uses that file to name the failed request.
 etcdctl_within() {
   local seconds="$1"
   local limit status=0
@@ -1883,6 +1901,7 @@ get_members() {
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
+# Prints the names of etcd's voting members.
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 # Prints the etcd members that have a server's name or peer URL, in the format of get_members.
@@ -1913,11 +1932,11 @@ is_login_denied() {
 # ==== 5. State ========================================================================================================
 
 # == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
+# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
+# releases are recognized too.
 
-# Succeeds if one of these jobs has finished on this host, in the recovery that has the given directory.
+# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -1937,8 +1956,8 @@ has_finished_job_for() {
     "${directory}"/{,[0-9][0-9]{,[0-9]{,[0-9]}}-}"${script}-on-${HOST}.sh.done"
 }
 
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
+# Prints the state of the recovery in a directory. The state is normally the furthest stage that the recovery has
+# reached (see get_recovery_stage). These special states take precedence:
 #   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
@@ -1983,9 +2002,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the directory that
-# the start guard requires, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file
-# `source`, which only the recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
+# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
+# recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -1998,15 +2017,15 @@ is_recovery_in_state() {
   is_one_of "${state}" "$@"
 }
 
+# Succeeds if the recovery in RUN_DIR cannot be continued: it was rolled back or superseded, or restored nothing.
 is_recovery_abandoned() { is_recovery_in_state rolling-back rolled-back superseded quorum-intact; }
 
 # ==== 2. Addresses ====================================================================================================
 
 # == new-addresses.sh
 
-# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
-# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
-# which to look for that file; the first file found is used.
+# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
+# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2014,7 +2033,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip an address change that this bundle already includes, because it was compiled afterwards.
+      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -2070,8 +2089,8 @@ set_host_address() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers whose IP address has changed, by reading the API's list of hosts. If a server is unhealthy and
-# its new address is already known, the API's address for it is ignored, because that may still be the old one.
+# Detects other servers whose IP address has changed, from the API's list of hosts. An unhealthy server is skipped if
+# its new address is already known, because the API may still list the old address.
 detect_new_server_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2083,8 +2102,8 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
-# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
+# Succeeds if all addresses that a host reports are IP addresses, and are new to the scripts. A host with a DNS name
+# never counts as moved, because its name still finds it after its IP address has changed.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -2094,6 +2113,7 @@ are_new_addresses() {
   [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_ip_version "${addresses%% *}" "${known%% *}"
 }
 
+# Saves the known address changes in plan-recovery/addresses, for later scripts.
 record_new_addresses() {
   local moves
   if ! has_any_address_changed && [[ -z "${SAVED_ADDRESS_CHANGES}" ]]; then return 0; fi
@@ -2101,13 +2121,14 @@ record_new_addresses() {
   if [[ "${moves}" != "${SAVED_ADDRESS_CHANGES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
 }
 
+# Succeeds if a host's IP address differs from the inventory's.
 has_moved() {
   local host="$1"
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
-# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
+# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
+# was given. --address counts even if it matches the inventory, which may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
@@ -2122,8 +2143,8 @@ list_address_changes() {
 
 # == relocation.sh
 
-# Exits unless this host's new address, if it has moved, belongs to no other host. The address can be taken because
-# another host has moved to it, or has been added to the cluster with it.
+# Exits unless this host's new address, if it has moved, belongs to no other host. Another host may have moved to that
+# address, or may have joined the cluster with it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -2151,7 +2172,7 @@ report_split_brain() {
   local host="$1"
   record_event split-brain hosts="${host}"
   warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+  report_data_loss 'Data loss' "whatever the old cluster accepted on ${host}. Those changes remain in the etcd/ directory that is set aside there"
 }
 
 # ==== 5. State ========================================================================================================
@@ -2168,9 +2189,9 @@ is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
 # then promote a replica there, which this host's etcd data knows nothing about.
 
-# Detects split brain. Probes the servers that are not among the given voting members of the restored cluster, waiting
-# the given seconds for a connection. Prints `HOST serving` for each that has a leader, and so runs the old cluster, and
-# `HOST unknown` for each that may have one.
+# Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
+# voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old
+# cluster. Prints `HOST unknown` for a server that may have a leader.
 probe_old_cluster() {
   local voters="$1" seconds="$2"
   local host state answers found outsiders=''
@@ -2197,8 +2218,8 @@ select_servers_in_state() {
 
 # == members.sh
 
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
+# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
+# would need a login, which etcd cannot accept without quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2226,14 +2247,15 @@ get_known_voters() {
         | select(length > 0) | join(",")' 2>/dev/null
 }
 
+# Prints an etcd member's current revision, read from its /metrics endpoint.
 get_revision_from_metrics() {
   local client_url="$1"
   etcd_http_request 5 "${client_url}/metrics" \
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
+# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
+# member serves clients only after it has first had a leader.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -2266,6 +2288,7 @@ probe_server() {
   echo unreachable
 }
 
+# Prints the state of a server that has an open port, in the format of probe_server.
 probe_server_at_urls() {
   local api_url="$1" client_url="$2" peer_url="$3"
   local has_leader api_state='silent' voters revision
@@ -2284,6 +2307,7 @@ probe_server_at_urls() {
   fi
 }
 
+# Prints a server's name, followed by its state from probe_server.
 describe_server() {
   local seconds="$1" host="$2"
   printf '%s ' "${host}"
@@ -2294,24 +2318,25 @@ describe_server() {
 
 # == find-old-cluster.jq
 
-# Reads a line from describe_server for each server that is not among the $voters of the restored cluster. Prints
-# `HOST serving` for each that runs the old cluster, and `HOST unknown` for each that may.
+# Finds the servers that still run the old cluster. Reads a line from describe_server for each server outside
+# the restored cluster, whose voting members are $voters. Prints `HOST serving` if a server has a leader, and
+# `HOST unknown` if it may have one.
 jq_find_old_cluster() {
   jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
     # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
     # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
+    # Returns each server'\''s list of voting members, because the servers can disagree. If no server reports a list,
+    # returns the inventory'\''s servers as the only list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
+    # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only
+    # if no list has a majority. So this uses the list that is closest to a majority.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2319,9 +2344,11 @@ jq_find_old_cluster() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
-    # member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
-    # the result.
+    # Decides whether quorum is lost. `hosts` lists the servers that cause the verdict. The verdict `lost`
+    # requires:
+    # - No server has a leader, or may have one.
+    # - Every voting member is in the inventory.
+    # - Too few members can run to elect a leader.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2331,23 +2358,24 @@ jq_find_old_cluster() {
         else {verdict: "lost", hosts: $count.available} end
       | . + ($count | {required, missing,
           tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. The input lists
-    # servers as in quorum-rule.jq, which has to be included first. Each may also have its etcd `clusterId`, and
-    # `reportsNoLeader` if it has said that it has no leader.
+    # The rule that detects split brain, for triage.sh, recover.sh, promotions and verification. Include
+    # quorum-rule.jq first. The input is that file'\''s list of servers, with two optional fields: `clusterId`
+    # (etcd'\''s cluster ID), and `reportsNoLeader` (the server has said that it has no leader).
 
-    # Lists the servers outside $cluster that have a leader of their own (`serving`), or may have one (`unknown`).
-    # $cluster has its `voters`, and its `clusterId` if that is known. A member that answers only on its peer port has
-    # either restarted without a leader, or is slow. It can have a leader only if most of its voting members are up.
+    # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
+    # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
+    # enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
+    # just slow. So it counts as `unknown` if most of its voting members are up.
     def find_other_cluster($cluster):
-      map(select(if .clusterId and $cluster.clusterId then .clusterId != $cluster.clusterId
-        else .id | IN($cluster.voters[]) | not end))
+      map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
+        or ($cluster.members and (.id | IN($cluster.members[]) | not))))
       | ids_in("serving", "running", "unknown") as $up
       | def has_majority: (.voters - (.voters - $up) | length) >= (.voters | quorum_size);
         def may_have_leader: .state == "unknown" or (.state == "running" and (.reportsNoLeader | not) and has_majority);
       {serving: ids_in("serving"), unknown: map(select(may_have_leader).id)};
     [inputs | split(" ") as [$id, $state, $_, $reported, $has_leader]
       | {$id, $state, voters: (($reported // "") / ","), reportsNoLeader: ($has_leader == "no")}]
-    | find_other_cluster({voters: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
+    | find_other_cluster({members: [$voters | splits("[ ,\n]")]}) | to_entries[] | "\(.value[]) \(.key)"' "$@"
 }
 
 # ==== 3. Cluster ======================================================================================================
@@ -2400,7 +2428,7 @@ map_container_paths() {
 
 # Exits unless this machine is in the recovery host's Swarm, or has a token to join it.
 # Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
-# join, this also reads the join token for the given role.
+# join, also reads the join token for the given role, manager or worker.
 assess_swarm_membership() {
   local role="$1"
   poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
@@ -2418,9 +2446,9 @@ assess_swarm_membership() {
   esac
 }
 
-# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
-# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
-# without the recovery host does not prove that this machine is in another Swarm.
+# Prints whether this machine is in the recovery host's Swarm: `member NODE_ID`, `foreign` (another Swarm), `none`, or
+# Docker's own state if that is unclear. Compares node IDs, because Swarm and etcd may use different addresses.
+# While Docker reconnects, its list of managers may lack the recovery host, so that alone never counts as `foreign`.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -2441,9 +2469,9 @@ probe_swarm_membership() {
   fi
 }
 
-# Succeeds if this machine is the only manager of its Swarm. That happens if someone has also run "docker swarm init
-# --force-new-cluster" here, which splits off a separate Swarm with the same certificates. Docker reports the number of
-# managers only if it has a leader.
+# Succeeds if this machine is the only manager of its Swarm. That happens after "docker swarm init --force-new-cluster"
+# on this machine, which splits off a separate Swarm with the same certificates. Fails while the Swarm has no leader,
+# because Docker then does not report the number of managers.
 is_only_manager() {
   is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
     <<<"${DOCKER_INFO}"
@@ -2463,8 +2491,8 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
-# Swarm may use another network or port than the script assumes.
+# The operator may paste Docker's whole join command. Its address then goes into SWARM_MANAGER, because the Swarm may
+# use a different network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -2485,6 +2513,7 @@ require_swarm_token() {
   SWARM_MANAGER="${BASH_REMATCH[3]}"
 }
 
+# If this machine will join or change its Swarm, adds that to the effects that the operator has to confirm.
 announce_swarm_membership() {
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     announce_planned_effect "${HOST}" "changes-swarm:${RECOVERY_HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
@@ -2494,7 +2523,8 @@ announce_swarm_membership() {
   fi
 }
 
-# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
+# Succeeds if the Control Plane's record of this host has an outdated Swarm node ID. Also succeeds if this machine has
+# yet to join the Swarm, because joining gives it a new ID.
 is_new_swarm_node() {
   local recorded
   recorded=$(get_registered_swarm_node_id "${HOST}") || abort
@@ -2505,9 +2535,9 @@ is_new_swarm_node() {
 
 # == swarm/new-address.sh
 
-# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
-# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
-# node's address is still valid if the Swarm runs on a separate network that has not changed.
+# Succeeds if this host has a new IP address, but its Swarm node still advertises an address that the machine has lost.
+# A Swarm node keeps the address with which it joined, even after --force-new-cluster. Fails if that address still
+# works, as when the Swarm runs on a separate network.
 has_stale_swarm_address() {
   local address docker_root
   has_own_address_changed || return 1
@@ -2525,7 +2555,7 @@ has_stale_swarm_address() {
 # ==== 8. Swarm ========================================================================================================
 
 # == settings.sh
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+# Carries a Swarm's ports, address pool and other settings over to a new Swarm. Firewalls and routes depend on them.
 
 # Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
@@ -2539,9 +2569,9 @@ get_swarm_settings() {
 
 # == swarm-settings.jq
 
-# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created the Swarm has some of them
-# in docker-state.json.
+# Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
+# local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
+# a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
 jq_swarm_settings() {
   jq '
     def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
@@ -2572,11 +2602,11 @@ jq_swarm_settings() {
 # ==== 4. Service ======================================================================================================
 
 # == hosts.sh
-# Looks up the hosts that are not known at compile time: the host on which a shared script is running, the recovery
-# host, and the host that a script acts on. (A script in a host's own folder has that host's values compiled in.) These
-# functions only choose from the inventory. The preflight checks then verify the choice.
+# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
+# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
+# inventory. The preflight checks then verify the choice.
 
-# Sets RECOVERY_HOST from --recovery-host, or else to the only one that the inventory allows, or else to the argument.
+# Sets RECOVERY_HOST. In order of precedence: --recovery-host, the inventory's only recovery host, the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -2588,7 +2618,7 @@ select_recovery_host() {
   use_recovery_host "${host}"
 }
 
-# Sets RECOVERY_HOST, and exits if that is this host, because a server can rejoin only through another server.
+# Sets RECOVERY_HOST, and exits if this host is the recovery host. A server can rejoin only through another server.
 select_other_recovery_host() {
   select_recovery_host ''
   if [[ "${RECOVERY_HOST}" == "${HOST}" ]]; then
@@ -2596,6 +2626,7 @@ select_other_recovery_host() {
   fi
 }
 
+# Exits if this bundle cannot use the given host as the recovery host.
 require_possible_recovery_host() {
   local host="$1"
   if ! is_one_of "${host}" "${SERVERS[@]}"; then
@@ -2605,7 +2636,7 @@ require_possible_recovery_host() {
   fi
 }
 
-# Makes the given host the recovery host: sets its endpoints, and PLAN, the prefix of its recovery directories' names.
+# Sets RECOVERY_HOST and its endpoints. Also sets PLAN, the prefix in the names of the recovery directories.
 # shellcheck disable=SC2034  # no script reads all of these
 use_recovery_host() {
   local address
@@ -2627,7 +2658,7 @@ set_rejoin_advice() {
 
 # == swarm/placement.sh
 
-# Adds to the effects that the operator confirms: a new Swarm node replaces the host's old one, which is removed.
+# Declares an effect for the operator to confirm: a new Swarm node replaces the host's old node, which is removed.
 announce_swarm_node_replacement() {
   local host="$1"
   announce_planned_effect "${host}" replaces-node 'takes the place of its former node in the Swarm'
@@ -2662,14 +2693,14 @@ announce_dropped_instances() {
   if [[ -z "${work}" ]]; then return 0; fi
   directories=$(list_dropped_instance_directories "${records}")
   announce_old_instances "${directories}"
-  announce_planned_effect "${HOST}" ready-for-copies 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
+  announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
 }
 
 # == old-instances.sh
-# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
-# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
-# node.
+# Sets aside the data of instances that were dropped when their host was removed. Otherwise the Control Plane would
+# start a re-added node on that stale data, instead of copying it from another node.
 
+# Tells the operator, for the confirmation prompt, that the data of these dropped instances will be set aside.
 announce_old_instances() {
   local directories="$1"
   local directory
@@ -2689,6 +2720,7 @@ announce_held_node() {
   announce_planned_effect "${scope}" promotes-most-advanced 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
 }
 
+# Tells the operator, for the confirmation prompt, which promoted nodes still have to resume replication.
 announce_unfinished_promotions() {
   local keys key scope
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
@@ -2699,6 +2731,7 @@ announce_unfinished_promotions() {
   if [[ -n "${keys}" ]]; then add_irreversible_effect 'repositioning the Spock subscriptions'; fi
 }
 
+# Tells the operator, for the confirmation prompt, everything that the promote script may do when it runs on this host.
 announce_pending_promotions() {
   local records="$1"
   local holds chosen scope rejoining
@@ -2735,9 +2768,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files in
-# plan-recovery/holds/ can still list a hold that another host has ended. If a rollback has stopped instances, those
-# files are read too, because they list the nodes that will be held again when the instances start.
+# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ can
+# list a hold that another host has ended. After a rollback has stopped instances, those files count too. They then list
+# the nodes that will be held again when the instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -2770,6 +2803,7 @@ get_service_spec() {
 
 # == swarm/new-address.sh
 
+# Puts this host's new IP address into the settings of its Control Plane.
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
 # Puts a host's new IP address into the environment of its Swarm service. The Control Plane advertises the addresses in
@@ -2800,12 +2834,12 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
-# Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
+# Prints the patroni.yaml from standard input unchanged. Only systemd needs pg_hba edited when a host's IP address
+# changes. On Swarm, instances connect over their database's own network, whose addresses stay the same.
 allow_new_addresses_in_pg_hba() { cat; }
 
-# Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
-# it contains only the instance's name on the database's network.
+# Does nothing on Swarm. Here a Postgres certificate has only the instance's name on the database's network, so it stays
+# valid when the host's IP address changes.
 renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
@@ -2816,6 +2850,7 @@ get_pinned_node() {
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
 
+# Prints the state of a Swarm node, such as ready or down.
 probe_node() {
   local node="$1"
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
@@ -2845,8 +2880,8 @@ pin_service() {
   fi
 }
 
-# Succeeds only if Docker reports that a Swarm node does not exist, for example because it belonged to an earlier Swarm.
-# After any other error, the node may still exist.
+# Succeeds if Docker reports that a Swarm node does not exist, such as a node of an earlier Swarm. Fails on any other
+# error, because the node may then still exist.
 is_unknown_swarm_node() {
   local node="$1"
   local error
@@ -2856,10 +2891,10 @@ is_unknown_swarm_node() {
 
 # == swarm/start-guard.sh
 
-# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a start guard to its Swarm
-# service. The guard is a bind mount of a directory that exists only after the recovery script on that server has
-# created it. Until then the task fails and Swarm retries it, so it starts as soon as the directory exists. The
-# service's original settings are saved in labels, from which update_and_unblock_service restores them.
+# Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
+# guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
+# soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
+# for update_and_unblock_service to restore.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -2868,8 +2903,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. Swarm would keep the task that is waiting for the lost server, but would never
-  # schedule it, because that task now belongs to an earlier version of the service.
+  # Never add the same guard twice. After a second update, the task that waits for the lost server would belong to an
+  # old version of the service. Swarm would keep that task, but never schedule it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")
@@ -2877,7 +2912,7 @@ block_start_until_recovered() {
   fi
   if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
   for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
+  # The source path is quoted as a CSV field, because Docker parses --mount-add as CSV.
   run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
     "${changes[@]}" --mount-add "type=bind,\"source=${guard//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
@@ -2897,11 +2932,14 @@ jq_readdress_environment() {
 
 # == swarm/settings-before-guard.jq
 
-# Reads "docker service inspect", and prints the settings that the start guard (block_start_until_recovered) overrides,
-# so that they can be restored later. The fields are separated by semicolons: the restart delay that an earlier start
-# guard has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits
-# have to be lifted, because a guarded task fails until its host has been recovered, and Swarm must keep retrying it.
-# The last field is the directory that an existing start guard mounts, unless the service is scaled down.
+# Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
+# restored later. The five fields are separated by semicolons:
+# - the restart delay that an earlier start guard has saved
+# - the current restart delay
+# - the etcd mode
+# - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the
+#   failing task until the host has been recovered
+# - the directory that an existing start guard mounts, unless the service is scaled down
 jq_settings_before_guard() {
   jq '
     .[0].Spec | [
@@ -2965,8 +3003,8 @@ save_recovery_status_to_etcd() {
 # Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db. A bare etcd
 # snapshot is a backup too, but contains no certificates or configuration.
 
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
+# Prints the archives that this host has written, newest first. The order comes from the sequence number at the end of
+# each name, because the clock may have been wrong.
 list_archives() {
   local candidate
   for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
@@ -2981,7 +3019,7 @@ list_archives() {
 # this machine, or else from this host's backup archive.
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
-# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
+# was taken. Prints nothing if the backup lacks that file, as bare snapshots and archives of earlier releases do.
 get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
@@ -2989,10 +3027,11 @@ get_backup_metadata() {
 }
 
 # == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
+# Detects a network share that hangs. Backups may be on such a share, and the outage may have taken it down too.
 
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+# Fails if the file system of a path does not answer within 3 s. Check this before using a path on a share, where an
+# access could block forever. The path need not exist. The test reads the file system's statistics, because those are
+# never cached.
 is_file_system_responding() {
   local path="$1"
   local status=0 timed_out=124
@@ -3004,8 +3043,8 @@ is_file_system_responding() {
 
 # == force-new-cluster.sh
 
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. This host's name may resolve only
+# to loopback, as on Debian. In that case, prints the local address from which this machine reaches a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
@@ -3023,7 +3062,7 @@ get_advertise_address() {
   die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
 }
 
-# Prints the address from which this machine reaches another.
+# Prints the local IP address that this machine uses to reach the given IP address.
 get_source_address() {
   local ip_address="$1"
   ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
@@ -3056,7 +3095,7 @@ join_swarm() {
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
+      "paste the whole join command, with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. After a timeout, wait a minute, because the manager may be busy. After a second timeout, restart Docker here"
   fi
 }
 
@@ -3075,8 +3114,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
-# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
+# Demotes this machine to a worker before it leaves the Swarm because of a new address. A manager that leaves without
+# being demoted still counts towards the quorum, and this machine may be a manager of the recovered Swarm.
 demote_own_swarm_manager() {
   local node state
   has_own_address_changed || return 0
@@ -3100,6 +3139,7 @@ wait_to_become_manager() {
     "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
 }
 
+# Constrains this host's Control Plane service to run on this machine's Swarm node.
 pin_service_here() {
   local node
   wait_to_become_manager
@@ -3108,8 +3148,9 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
-# their own, and their Swarm shows the recovery host as down.
+# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. A leader
+# alone would not prove that: the old managers may have elected their own leader, and then show the recovery host as
+# down.
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
@@ -3118,9 +3159,12 @@ probe_recovery_swarm_node() {
 
 # == settings.sh
 
-# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
-# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
-# recovery saved before it left the old Swarm, and the running Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, and
+# later sources take precedence:
+#   1. this host's newest backup
+#   2. the backup that is being restored
+#   3. the settings that this recovery saved before leaving the old Swarm
+#   4. the running Docker
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -3132,6 +3176,7 @@ load_swarm_settings() {
   )
 }
 
+# Prints the Swarm settings that are recorded in this host's newest backup archive, if there is one.
 get_archived_swarm_settings() {
   local archive
   is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
@@ -3147,8 +3192,8 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Prints an address from the saved Swarm settings, such as listenAddress, but only if this machine still has that
-# address. The settings may come from a lost machine or a former network.
+# Prints an address from the saved Swarm settings, such as listenAddress. Prints nothing if this machine does not have
+# that address, because the settings may come from a lost machine or a former network.
 get_saved_address_if_local() {
   local name="$1"
   local address
@@ -3236,7 +3281,8 @@ update_all_patroni_addresses() {
   done <<<"${files}"
 }
 
-# Corrects the addresses of one instance. A marker file exists until its restart, so that a rerun still restarts it.
+# Corrects the addresses in one instance's patroni.yaml, and restarts the instance. A marker file remembers that the
+# restart is still due, in case the script is interrupted.
 update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
@@ -3255,7 +3301,7 @@ update_patroni_addresses() {
 
 # == swarm/database-services.sh
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs, but
-# cannot deploy them again by itself: it does that only in a database update, which needs a running primary.
+# deploys them only in a database update. An update needs a running primary, so these scripts must deploy them first.
 
 # Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
 # causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
@@ -3341,10 +3387,10 @@ jq_list_stopped_instances() {
 
 # == swarm/build-swarm-requests.jq
 
-# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
-# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
-# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
-# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+# Builds the Docker API requests that recreate a database's missing networks and services, as lines of KIND NAME BODY.
+# Reads the database's resources. $networks and $services list the existing names, one per line.
+# A network keeps its old subnet, because pg_hba.conf depends on it. A service is pinned to its host's new Swarm node id
+# from $nodes. It refers to networks by name, because their ids change. An instance in $stopped is scaled to 0.
 jq_build_swarm_requests() {
   jq '
     def listed($lines): IN($lines / "\n" | .[]);
@@ -3388,6 +3434,7 @@ move_dropped_instances_aside() {
 
 # == old-instances.sh
 
+# Exits if any of the given instance directories is a mount point, which cannot be renamed.
 exit_if_any_is_mount_point() {
   local status="$1" directories="$2"
   local directory
@@ -3399,8 +3446,8 @@ exit_if_any_is_mount_point() {
   done <<<"${directories}"
 }
 
-# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
-# have a file system of their own, so moving them anywhere else could mean copying all their data.
+# Stops the instances in the given directories, and moves each directory into a hidden folder next to it. Databases
+# often have a file system of their own, so moving them anywhere else could mean copying all their data.
 set_instances_aside() {
   local listing="$1"
   local directory target
@@ -3455,8 +3502,8 @@ remove_old_instance_unit() { :; }
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
-# parallel jobs may each start a child.
+# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
+# apart.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -3482,7 +3529,7 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
+# Stops the child scripts and waits for them, so that no child makes a change after this script has exited.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -3522,11 +3569,11 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace it with a real directory or file holding the same data'
+      'replace each with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
-      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is not'
+      die 78 "${DATA_DIR}/${path} is read-only" 'make it writable; findmnt and lsattr show why it is read-only'
     fi
   done
 }
@@ -3567,8 +3614,8 @@ rewrite_file() {
   run with_timeout 600 sync --file-system -- "${path}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
-# count: the scripts write it when they reset a host so that the host can join the cluster again.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A file with only {} does not
+# count: the scripts write that placeholder when they reset a host for a new join.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"
@@ -3576,14 +3623,14 @@ has_generated_config() {
 }
 
 # == effects.sh
-# Has the operator confirm the effects of a script, such as "host-2 is removed". An interactive recover.sh shows the
-# effects that a dry run has listed. With --apply, the script works out its effects again, and stops if it finds one
-# that the operator has not confirmed.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
+# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
 
-# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
-# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
-# DATABASE:NODE. `effect` has the form KIND or KIND:VALUE:VALUE. Only `subject` and `effect` are compared with what was
-# confirmed, so `effect` must include every value that `description` mentions.
+# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
+# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# - subject: what is affected (a host, a database or DATABASE:NODE)
+# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
   if is_dry_run; then
@@ -3605,7 +3652,7 @@ exit_to_confirm_again() {
   exit 75
 }
 
-# Calls announce_planned_effect for each line of a text. A line has its three arguments, separated by spaces.
+# Calls announce_planned_effect for each line of the argument. Each line has the form SUBJECT EFFECT DESCRIPTION.
 announce_planned_effects() {
   local effects="$1"
   local subject effect description
@@ -3614,9 +3661,8 @@ announce_planned_effects() {
   done <<<"${effects}"
 }
 
-# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
-# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
-# covers.
+# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
+# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
@@ -3638,8 +3684,8 @@ print_dry_run_detail() {
 # Records what a script does as events, from which `plan record` builds the post-mortem.
 #
 # Problem: the wording of messages changes between releases, and a power cut can lose the end of a log.
-# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog gets
-# a copy. An event that cannot be recorded never stops a script, because a rollback has to work on a full disk.
+# Rule: an event is a line of JSON in the log, with fixed names. It is on disk before the script goes on, and syslog
+# gets a copy. A failure to record an event never stops a script, because a rollback has to work on a full disk.
 
 # Records an event of the given kind. Each further argument is NAME=VALUE. The JSON is built by hand, because starting
 # jq would take longer than writing the event to disk.
@@ -3655,8 +3701,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Events are queued in EVENT_QUEUE until the preflight checks have passed and
-# the log has moved to disk. A dry run, or a run that fails those checks, therefore records nothing.
+# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
+# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -3664,7 +3710,7 @@ record_events() {
     printf '%s\n' "${events}" >>"${EVENT_QUEUE}" || true
     return 0
   fi
-  # An event gets a colon after the script's name, so that a message that contains JSON is not mistaken for one.
+  # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
   # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
@@ -3688,9 +3734,9 @@ report_data_loss() {
 }
 
 # == failures.sh
-# Error handling. A query that failed must never be mistaken for the answer "no". So a function that prints a value
-# returns a non-zero status if its query fails, and a yes/no function aborts the script. Bash disables `set -e` in a
-# function that is called from a condition, so such a function has to check the status of every command itself.
+# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
+# command themselves, because bash disables `set -e` inside a condition.
 
 # Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
@@ -3725,7 +3771,7 @@ report_failed_read() {
   if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
 # Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
@@ -3748,10 +3794,10 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Distinguishes a program's negative answer, such as "not found", from a malfunction. Succeeds if the program succeeded,
-# or if its failure matches `no`, a regular expression for the exit status, a space, and the output in lower case. An
-# operating system error, such as a full disk, always counts as a malfunction, even if the output matches: after such an
-# error, programs often also report that their input is invalid.
+# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
+# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
+# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
+# often makes a program also report invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -3776,8 +3822,7 @@ is_permission_or_io_error() {
 }
 
 # Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, this only returns the program's status, because incomplete output is not an error message and may contain
-# secrets.
+# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -3788,15 +3833,15 @@ report_program_failure() {
   die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
 }
 
-# Reports a program's failure as an error, unless that failure is only the program's way of answering "no". `no` is a
-# pattern for the exit status and output of such an answer (see has_expected_outcome).
+# Reports a program's failure as an error, unless the failure only means "no". The first argument is a regular
+# expression that matches "STATUS OUTPUT" for such a negative answer (see has_expected_outcome).
 report_unexpected_outcome() {
   local no="$1" command="$2" status="$3" output="$4"
   has_expected_outcome "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Runs a command as a yes/no check. Returns 0 if the command succeeds, and 1 if its exit status and output match the
-# pattern `no`, such as "1 .*not found" (see has_expected_outcome). Any other failure ends the script.
+# Runs a command as a yes/no check, and returns 0 for yes and 1 for no. The first argument is a regular expression for
+# the failures that mean no, such as "1 .*not found" (status, then output). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -3805,7 +3850,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. A failure that matches the pattern `no` is an expected result, and returns 0.
+# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -3814,7 +3859,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
+# Locks a file descriptor. Fails if another process still has the lock after the given number of seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
@@ -3823,8 +3868,7 @@ take_lock() {
 }
 
 # == file-checks.sh
-# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
-# program that could not perform the check.
+# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
 
 is_certificate() {
   local file="$1"
@@ -3832,7 +3876,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# For a directory that is not a mount point, mountpoint exits with 32 since util-linux 2.37, and with 1 before that.
+# Accepts two exit statuses as "not a mount point": 32 since util-linux 2.37, and 1 in older versions.
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
@@ -3841,8 +3885,8 @@ is_mount_point() {
 # == files.sh
 # Reads the attributes of files, and flushes them to disk, without touching any other file system.
 #
-# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils,
-# `df`, `sync FILE` and older releases of `stat FILE` access every mounted file system, whichever file they are given.
+# Problem: the outage may have made a network share unreachable, and every access to that share then blocks. In uutils
+# (the Rust coreutils), `df`, `sync FILE` and older versions of `stat FILE` access every mounted file system.
 # Rule: the scripts use these functions in place of those three commands.
 
 # Prints attributes of a file, in a format of find -printf. Follows symbolic links.
@@ -3862,9 +3906,9 @@ flush_tree_to_disk() {
 # == heartbeat.sh
 # Prints "Still working" whenever a script has printed nothing for a while, so that it does not appear to hang.
 
-# Starts the background process that prints "Still working", unless a parent script has already started it. The process
-# is started from a subshell, so that it is not a child of this shell, even a disowned one. Otherwise `wait` could hang:
-# if bash misses the exit of a job, it keeps waiting for as long as it has any child.
+# Starts the background process that prints "Still working", unless a parent script has already done so. A subshell
+# starts the process, so that it is not a child of this shell. With such a child, even a disowned one, `wait` could
+# hang: when bash misses the exit of a job, it keeps waiting as long as any child is left.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -3877,8 +3921,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
-# working directory in /proc, which disappears as soon as it exits.
+# Kills the process that prints "Still working", and waits for it to exit. This watches /proc/PID/cwd, which disappears
+# at once. The PID itself may remain for seconds, until init reaps the process.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -3887,8 +3931,8 @@ stop_heartbeat() {
 }
 
 # Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
-# `question PID` suspends the reports during a prompt. If the SSH session drops during a prompt, this kills the
-# prompting process, so that the script releases its lock.
+# `question PID` pauses the notices during a prompt. If the SSH session drops during a prompt, this kills the prompting
+# process, so that the script releases its lock.
 print_still_working_notices() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -3907,6 +3951,7 @@ print_still_working_notices() {
   done
 }
 
+# Tells the process that prints "Still working" that the script has printed something, or is at a prompt.
 notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
@@ -3924,7 +3969,7 @@ is_one_of() {
   return 1
 }
 
-# Succeeds if a list, separated by commas or white space, has exactly this item.
+# Succeeds if an item is in a list. The list's items are separated by commas or white space.
 is_listed() {
   local wanted="$1" list="$2"
   local -a items
@@ -3948,8 +3993,8 @@ query_each_in_parallel() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address, or nothing if the name is unknown or no name server answers. Use
-# look_up_host instead if those two cases must be distinguished, as when testing whether a host is up.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
+# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -3974,20 +4019,21 @@ look_up_host() {
   printf '%s' "${ip_addresses}"
 }
 
-# Runs a program that looks up a name. The outage may have taken down a name server too, so this makes the resolver try
-# the next one after 1 s instead of the usual 5 s.
+# Runs a program that looks up a host name. The outage may have taken down a name server too, so the resolver is told to
+# try the next name server after 1 s instead of 5 s.
 call_resolver() {
   local seconds=$((${WAIT_FACTOR:-1} < 5 ? ${WAIT_FACTOR:-1} : 5))
   RES_OPTIONS="attempts:5 timeout:${seconds}" with_timeout 30 "$@"
 }
 
+# Succeeds if an address is a DNS name rather than an IP address.
 is_host_name() {
   local address="$1"
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a name does not exist. getent cannot distinguish that from a name server that does
-# not answer, so this tries to connect with bash, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
+# answers. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -3996,9 +4042,9 @@ is_name_unknown() {
   [[ "${error}" =~ 'Name or service not known'|'No address associated' ]]
 }
 
-# Exits unless name lookups are fast with this machine's resolver settings. The resolver waits 5 s for a dead name
-# server, and the Control Plane times out after the same 5 s, so it could not start. Only the second lookup is timed,
-# because the first lets a DNS cache or stub resolver notice the dead server.
+# Exits unless name lookups are fast with this machine's resolver settings. A dead name server delays a lookup by 5 s,
+# which makes the Control Plane time out as it starts. Only the second lookup is timed, because the first lets a DNS
+# cache or stub resolver notice the dead server.
 require_quick_name_lookup() {
   local address="$1"
   local status=0 timed_out=124
@@ -4022,6 +4068,7 @@ is_same_ip_version() {
   if [[ "${first}" == *:* ]]; then [[ "${second}" == *:* ]]; else [[ "${second}" != *:* ]]; fi
 }
 
+# Succeeds if a host name or IP address belongs to one of this machine's network interfaces.
 has_interface_with_address() {
   local address="$1"
   local ip_addresses ip_address route
@@ -4033,8 +4080,8 @@ has_interface_with_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
-# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" with several different
+# errors: for a missing route, for each type of blocking route (such as blackhole), and for disabled IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -4069,8 +4116,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` for a port. Only bash's error message distinguishes the last two. A local error
-# makes this fail instead of printing `silent`, because a server that wrongly appears to be down could have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
+# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -4088,8 +4135,8 @@ probe_ip_address() {
   fi
 }
 
-# Succeeds if a connection error means that the address is unreachable. "Cannot assign" counts only for IPv6, where it
-# usually means that this machine has no IPv6. For IPv4, it means that this machine has run out of local ports.
+# Succeeds if a connection error means that the address is unreachable. The error "Cannot assign" counts only for IPv6,
+# where it usually means that IPv6 is disabled here. For IPv4, it means that this machine has run out of ports.
 is_unreachable_error() {
   local address="$1" error="${2,,}"
   local network='unreachable|no route|is down|timed out|reset|protocol|not supported|invalid argument'
@@ -4104,7 +4151,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+# Prints the endpoints that accept a connection, trying them in parallel. The first argument is the timeout in seconds.
 get_listening_endpoints() { query_each_in_parallel "${*:2}" print_endpoint_if_listening "$1"; }
 
 print_endpoint_if_listening() {
@@ -4118,8 +4165,8 @@ http_request() {
   local seconds="$1" first_option="$2" ca_file="${3:-}" url="${*: -1}"
   local name port ip_addresses factor="${WAIT_FACTOR:-1}"
   local -a resolved=()
-  # A new machine has no certificates yet. Recent versions of curl report a missing CA file as a usage error, so return
-  # 77 (cannot read the CA file), as older versions do.
+  # A new machine has no CA file yet. Return curl's status 77 (cannot read the CA file) here, because recent versions of
+  # curl would report a usage error instead.
   if [[ "${first_option}" == '--cacert' && ! -e "${ca_file}" ]]; then return 77; fi
   if [[ "${url}" =~ ^https?://([^/:]+):([0-9]+) ]]; then name="${BASH_REMATCH[1]}" port="${BASH_REMATCH[2]}"; fi
   if is_host_name "${name:-}"; then
@@ -4130,10 +4177,9 @@ http_request() {
     --max-time "$((seconds * factor))" "${resolved[@]}" "${@:2}"
 }
 
-# Succeeds if the last curl command failed because of the server, the network or a certificate. Any other status, such
-# as that of a full disk, says nothing about the server. An unreadable local certificate counts too, because a new
-# machine has none, and a power cut can damage them. The scripts must continue on such a machine, so that it can join
-# the cluster.
+# Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
+# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
+# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in
@@ -4168,6 +4214,7 @@ parse_options() {
   WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
+# Validates the value of a command-line option, and stores it in OPTIONS.
 set_option() {
   local flag="$1" value="$2"
   local placeholder="${OPTION_SYNTAX["${flag}"]}" pattern='.'
@@ -4194,7 +4241,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Takes a list of flags, and prints each one that is on this script's command line, with its value, one word per line.
+# Prints those of the given flags that this script was called with, and their values, one word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do
@@ -4204,7 +4251,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
+# Succeeds if this script is a child script: a parent script runs it as a step, under the parent's lock.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -4217,11 +4264,13 @@ print_line() {
   notify_heartbeat output
 } 2>/dev/null
 
+# Writes a line to the log file only.
 log() {
   local text="$1"
   printf '%(%F %T%z)T  %s  %s\n' -1 "${LOG_NAME:-${SELF##*/}}" "${text}" >>"${LOG_FILE:-/dev/null}" || true
 } 2>/dev/null
 
+# Prints a message for the operator, and logs it.
 info() {
   local text="$1"
   local shown="${text}"
@@ -4230,14 +4279,14 @@ info() {
   log "${text}"
 }
 
+# Logs a message. With --verbose, also prints it.
 debug() {
   local text="$1"
   if [[ -n "${OPTIONS[--verbose]:-}" ]]; then print_line "${text}"; fi
   log "${text}"
 }
 
-# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
-# once.
+# Prints a message only once per run of recover.sh, even if several of its scripts and dry runs report the same text.
 inform_once() {
   local text="$1"
   if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -4256,6 +4305,7 @@ warn() {
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+# Passes a line to recover.sh, for its prompts and its final summary. Does nothing without recover.sh.
 add_to_summary() {
   local text="$1"
   if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
@@ -4270,15 +4320,14 @@ request_prompt_for_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
-# advice.
+# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
-# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
-# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
+# Prints an error and its fix, then exits. Status 1 is replaced by 70, which tells a parent shell that the error has
+# already been printed. The script's exit trap turns 70 back into 1.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -4296,10 +4345,10 @@ report_error() {
 }
 
 # == processes.sh
-# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+# Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
-# termination of another as a failure.
+# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
+# another's termination as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -4341,8 +4390,8 @@ read_typed_line() {
   return "${status}"
 }
 
-# Exits if another script on this machine is waiting at a prompt. It is not killed automatically, because its SSH
-# session may not have dropped: the operator may simply not have answered yet.
+# Exits if another script on this machine is waiting at a prompt. The waiting script is not killed automatically,
+# because the operator may still be about to answer.
 require_no_open_prompt() {
   local file question
   for file in /dev/shm/plan.*/question; do
@@ -4350,7 +4399,7 @@ require_no_open_prompt() {
     exec {question}<"${file}"
     if ! take_lock 0 "${question}"; then
       die 75 'another recovery script on this machine is waiting for an answer' \
-        "answer it. If its session has dropped, end it, and then run this script again: kill $(<"${file}")"
+        "answer that prompt. If its SSH session has dropped, end the waiting script, and then run this script again: kill $(<"${file}")"
     fi
     exec {question}<&-
   done
@@ -4361,14 +4410,14 @@ is_answer_no() {
   is_one_of "${typed,,}" n no
 }
 
-# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
-# nothing if the operator types no.
+# Prompts for a secret without echoing it, and prints the secret. The secret is the first pasted line that contains the
+# second argument, such as SWMTKN-. Prints nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
-    # Skip without a warning the comments of a pasted key file, and the sentence before a pasted join command.
+    # A paste may have extra lines, such as a key file's comments or the text before a join command. Skip them quietly.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
@@ -4377,8 +4426,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
-# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
+# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
+# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return
@@ -4402,14 +4451,14 @@ get_service_command_pattern() {
 # == terminal.sh
 # Notices that the operator's SSH session has dropped.
 #
-# Problem: sudo runs a command on a terminal of its own, and relays that to the operator's. sudo-rs keeps its terminal
-# open after the session has dropped, but no longer reads it. A prompt then never sees end of file, and a script blocks
-# forever once it has printed about 20 KB.
+# Problem: sudo runs a command on a terminal of its own, and copies the output to the operator's terminal. After the
+# session has dropped, sudo-rs keeps its own terminal open, but stops reading it. A prompt then never sees end of file,
+# and a script blocks forever once it has printed about 20 KB.
 # Rule: once sudo has lost the operator's terminal, a script stops printing, and cancels any prompt. The log still gets
 # every line.
 
-# Exports PLAN_TERMINAL_RELAY, the PID of the nearest ancestor on another terminal (usually sudo), if there is one.
-find_terminal_relay() {
+# Finds the sudo process, as the nearest ancestor on another terminal, and exports its PID in PLAN_TERMINAL_RELAY.
+find_sudo_process() {
   local pid="$$" own_terminal='' parent terminal
   if [[ -n "${PLAN_TERMINAL_RELAY:-}" || ! -t 3 ]]; then return 0; fi
   while read_process_status "${pid}" parent terminal && ((terminal != 0)); do
@@ -4421,7 +4470,7 @@ find_terminal_relay() {
   done
 }
 
-# Succeeds if the operator's SSH session has dropped, which shows as sudo having exited or lost its terminal.
+# Succeeds if the operator's SSH session has dropped. In that case, sudo has exited or has lost its terminal.
 has_session_dropped() {
   local terminal
   if [[ -z "${PLAN_TERMINAL_RELAY:-}" ]]; then return 1; fi
@@ -4437,8 +4486,8 @@ read_process_status() {
 } 2>/dev/null
 
 # == time.sh
-# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce
-# a limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+# Every wait has a time limit, which --wait-factor multiplies for a slow disk or network. Callers pass the normal number
+# of seconds, and the functions in this file multiply it by WAIT_FACTOR.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -4447,10 +4496,9 @@ get_uptime() {
   printf '%s\n' "${seconds%.*}"
 }
 
-# Runs a program with a time limit in seconds, which may have one decimal. Returns 124 if the limit is reached. This is
-# the only place that starts timeout.
-# timeout moves the program to a process group of its own, which the SIGHUP of a dropped SSH session does not reach. It
-# runs in the background because bash handles Ctrl-C at once only during `wait`.
+# Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
+# calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
+# in the background, because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -4462,7 +4510,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some releases of `timeout` exit with 125 or 137 on a timeout. So can the program, so check the elapsed time.
+  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi
@@ -4471,21 +4519,21 @@ with_timeout() {
   return "${status}"
 }
 
-# Waits for a process that need not be a child of this shell. Fails if it is still running after that many seconds.
+# Waits up to the given number of seconds for a process to exit. The process need not be a child of this shell.
 wait_for_process() {
   local seconds="$1" pid="$2"
   with_timeout "${seconds}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
 }
 
-# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
+# Runs a query and prints its output. Retries once, so that a single timeout on a busy host does not end the script.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
 }
 
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+# Repeats a command until its output matches the regular expression `expected`. Returns 1 when the time limit is
+# reached. Leaves the last output in LAST_STATE, or "no answer" if the command failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -4504,14 +4552,14 @@ poll_until() {
   done
 }
 
-# Repeats a check until it prints the expected state, and exits with an error on timeout. `way_out` is the part of the
-# error that tells the operator what to do if waiting longer does not help.
+# Repeats a command until it prints the expected state, and exits with an error on timeout. The argument `way_out` tells
+# the operator what to do if waiting longer does not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_suggesting_longer_wait "${limit}" "${subject}" "${way_out}"
 }
 
-# Exits with a timeout error. The suggested fix is to wait longer with --wait-factor, and only then to try `way_out`.
+# Exits with a timeout error. Suggests a longer wait with --wait-factor first, and the argument `way_out` second.
 die_suggesting_longer_wait() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
@@ -4524,7 +4572,7 @@ die_timed_out() {
   die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
-# Prints the uptime at which a wait of that many seconds ends.
+# Prints a deadline that is the given number of seconds from now. Deadlines are in seconds since boot.
 get_deadline() {
   local seconds="$1"
   local now
@@ -4556,8 +4604,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
-# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
+# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -4575,6 +4623,7 @@ require_bundled_tool_checksums() {
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
+# Exits if this machine does not allow the bundled tools to be executed.
 require_executable_tools() {
   local directory="$1"
   local unusable name error status
@@ -4608,7 +4657,8 @@ require_commands() {
   done
 }
 
-# Exits if a tool is older than `minimum`. The other arguments print its version. An unreadable version passes.
+# Exits if a tool is older than the given version. The other arguments are a command that prints the tool's version. If
+# that command prints no version, the check passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -4624,7 +4674,7 @@ get_tool_version() {
   if [[ "${text}" =~ [0-9]+(\.[0-9]+)+ ]]; then echo "${BASH_REMATCH[0]}"; fi
 }
 
-# The file utilities of GNU and uutils both work. Those of BusyBox and toybox lack options that the scripts use.
+# Exits if jq, openssl or find is unsuitable. GNU's and uutils' find work, but BusyBox's and toybox's lack options.
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
@@ -4633,6 +4683,7 @@ require_base_tools() {
   fi
 }
 
+# Runs a command, and fails if the program rejects one of its options.
 has_support_for_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
@@ -4673,8 +4724,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
-# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
+# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
+# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
 step() {
   local title line
   local -a plan
@@ -4682,16 +4733,16 @@ step() {
   shift
   print_review_section_title # the previous step may have run a script that printed another title
   record_event step title="${title}"
-  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
-  # screen it could be confused with the numbers of the scripts.
+  # Hide a leading step number such as 2.3, which could be confused with a script's number on screen. The log keeps the
+  # number, because `plan explain` and `plan record` need it.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_dry_run_detail "  ${title}"
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # When recover.sh runs this script, cut the title off at a sentence that begins with "If". That sentence describes
-    # an action that may not be needed, and the step reports the action itself if it happens.
+    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
+    # needed. The step reports the action itself if it happens.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -4722,8 +4773,8 @@ print_title() {
   fi
 }
 
-# When recover.sh runs this script, prints the title of the section of AUDIT.md that describes the script. The title
-# is skipped if the previous script has already printed the same one.
+# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
+# previous script had a different title.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -4735,8 +4786,8 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Calls the script's describe_effects, if it has one, to list what this run will do to each host and database, for the
-# operator to confirm. That function also sets IRREVERSIBLE to what this particular run cannot undo.
+# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
+# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
 assess_planned_effects() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then
@@ -4763,6 +4814,7 @@ move_log_to_disk() {
   flush_to_disk plan-recovery . 2>/dev/null || true # the log and its directory may be new
 }
 
+# Records the script's errors, its exit status and its number of changes as events.
 end_run() {
   local status="$1"
   local changes errors
@@ -4793,7 +4845,7 @@ begin_run() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
-  find_terminal_relay
+  find_sudo_process
   start_heartbeat
   SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
   require_no_busybox
@@ -4829,13 +4881,14 @@ report_failed_command() {
   report_failed_read "${status}" "${line}"
 }
 
+# Handles Ctrl-C and SIGTERM: tells the operator how to continue, and exits.
 report_interrupt() {
   local status="$1"
   advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
-# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
+# Runs on every exit. Stops this script's background jobs, and deletes its temporary files, which may contain secrets.
 clean_up() {
   local status="$1"
   local hook
@@ -4854,8 +4907,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
-# killed while a tool that it started keeps running, no new run can start until that tool has exited.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
+# killed, a tool that it left running still keeps a new run from starting.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
