@@ -21,8 +21,8 @@ main() {
   advise "Done. Next: ${NEXT}"
 }
 
-# Prints a step's title and calls the step's function. A dry run prints the title and the step's possible changes
-# instead. A title may have further lines with details. A dry run then prints those lines in place of the changes.
+# Prints a step's title and calls the step's function. A dry run does not call the function, but lists the changes that
+# it may make. If the title has further lines with details, a dry run prints those lines instead of the changes.
 step() {
   local title line
   local -a plan
@@ -38,8 +38,8 @@ step() {
     for line in "${plan[@]}"; do print_dry_run_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_planned_changes "$*"; fi
   else
-    # Under recover.sh, drop the end of the title, from the word "If". That part describes an action that may not be
-    # needed. The step reports the action itself if it happens.
+    # Under recover.sh, cut the title off at the word "If". The rest describes an action that may not be needed, and
+    # the step prints its own message if it takes that action.
     if is_run_by_recover_sh; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -70,8 +70,8 @@ print_title() {
   fi
 }
 
-# Prints the title of the section of AUDIT.md that describes this script. Does so only under recover.sh, and only if the
-# previous script had a different title.
+# Prints the heading under which AUDIT.md, the review document, describes this script. The heading is printed only under
+# recover.sh, and only if the previous script had a different heading.
 print_review_section_title() {
   local last
   if ! is_run_by_recover_sh; then return 0; fi
@@ -83,8 +83,8 @@ print_review_section_title() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Lists this run's effects on each host and database, for the operator to confirm. The work is done by the script's own
-# describe_effects function, if it has one. That function also sets IRREVERSIBLE to what this run cannot undo.
+# Lists this run's effects on each host and database, for the operator to confirm. This calls the script's own
+# describe_effects function, if there is one. That function also sets IRREVERSIBLE to what this run cannot undo.
 assess_planned_effects() {
   if ! declare -F describe_effects >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || has_operator_confirmed_script; then

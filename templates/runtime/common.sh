@@ -11,7 +11,7 @@ begin_run() {
   SHARED_SCRATCH="${SCRATCH}" # a background job replaces SCRATCH with a directory of its own
   # shellcheck disable=SC2034  # check.sh records no events
   LOG_FILE="${SCRATCH}/log" EVENT_QUEUE="${SCRATCH}/events"
-  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # end_run reports their contents
+  ERROR_FILE="${SCRATCH}/errors" CHANGE_COUNT_FILE="${SCRATCH}/changes" # recorded as events on exit
   : >"${ERROR_FILE}"
   : >"${CHANGE_COUNT_FILE}"
   trap 'clean_up "$?"' EXIT
@@ -22,7 +22,7 @@ begin_run() {
 
   find_sudo_process
   start_heartbeat
-  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a script that a phase has started shares that phase's directory
+  SCRATCH="${PLAN_SCRATCH:-${SCRATCH}}" # a child script of a phase shares the phase's temporary directory
   require_no_busybox
   if declare -F select_hosts >/dev/null; then select_hosts; fi
   LOG_NAME="${JOB}${TARGET:+:${TARGET}}@${HOST}"
@@ -33,7 +33,7 @@ begin_run() {
   load_new_addresses .
 }
 
-# Logs and runs a command that changes something. Its output is shown only if it fails.
+# Logs and runs a command that changes something. The command's output is shown only if it fails.
 run() {
   local running_command # the ERR trap prints this if the command fails
   printf -v running_command '%q ' "$@"
@@ -82,8 +82,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock. So if the script is
-# killed, a tool that it left running still keeps a new run from starting.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock. So even if this script
+# is killed, no new run can start until the programs that it started have exited.
 lock_and_enter_data_dir() {
   local directory
   directory=$(get_nearest_existing_directory "${DATA_DIR}")
@@ -92,10 +92,10 @@ lock_and_enter_data_dir() {
   if ! take_lock 10 "${LOCK_FD}"; then
     require_no_open_prompt
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
-      "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
+      "wait for that process to exit (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    mkdir -- "${SHARED_SCRATCH}/empty" # on a new machine, relative paths must not match any file
+    mkdir -- "${SHARED_SCRATCH}/empty" # no data directory yet: work in an empty one, where no file is found
     directory="${SHARED_SCRATCH}/empty"
   fi
   cd -P -- "${directory}"
@@ -109,5 +109,5 @@ SELF=$(readlink -f -- "$0")
 RUN_DIR=''            # this recovery's state directory, plan-recovery/PLAN-N; a preflight check sets it
 TARGET=''             # the host that the script acts on, if that is not this host
 EXIT_HOOKS=()         # functions that are called with the exit status
-declare -A OPTIONS=() # the command line, by flag
+declare -A OPTIONS=() # maps each given command-line flag to its value
 main "$@"

@@ -1,8 +1,8 @@
 # Some jobs, such as promotion and row repair, are scripts of their own, which other scripts start as one of their steps.
 
 # Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
-# because bash handles a signal at once only during `wait`. The argument `name` keeps the PID files of parallel children
-# apart.
+# because bash delays signal handlers during a foreground command. The argument `name` is used for the child's PID file,
+# so that parallel children do not share a file.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
@@ -14,7 +14,7 @@ run_child_script() {
   return "${status}"
 }
 
-# Runs another script of this bundle with this script's common options, and exits if it fails.
+# Runs another script of this bundle, and exits if it fails. Passes on common options such as --verbose.
 run_bundle_script() {
   local name="${1##*/}" script="${SELF%/*/*}/$1" arguments=("${@:2}")
   local given status=0
@@ -28,8 +28,8 @@ run_bundle_script() {
   if ((status != 0 && status != 3)); then exit "$((status == 1 ? 70 : status))"; fi
 }
 
-# Runs check.sh, or a script in rare/, on behalf of a phase. The child shares the phase's scratch directory, so a backup
-# is extracted only once, and the operator enters its key only once.
+# Runs check.sh, or a script in rare/, from one of phases 1 to 4. The child shares the phase's temporary directory, so a
+# backup is extracted only once, and the operator enters the backup key only once.
 run_script_for_phase() { PLAN_SCRATCH="${SCRATCH}" run_bundle_script "$@"; }
 
 # Runs one step of a script in rare/, the folder for steps that most recoveries skip. A dry run only lists the step.

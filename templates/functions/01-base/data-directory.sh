@@ -1,3 +1,4 @@
+# Prints the path if it is a directory, and otherwise its nearest parent that exists.
 get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
@@ -27,7 +28,7 @@ require_movable_etcd_data() {
   )
   if [[ -n "${blockers}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${blockers}" \
-      'replace each with a real directory or file that has the same data'
+      'replace each of those paths with a real directory or file that has the same data'
   fi
   for path in . "${renamed[@]}"; do
     if [[ -e "${path}" && ! -w "${path}" ]]; then
@@ -36,8 +37,8 @@ require_movable_etcd_data() {
   done
 }
 
-# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
-# because databases and backups may have their own disks.
+# Prints the mount points that would prevent renaming the etcd data or the credentials. Other mount points in the data
+# directory are allowed, because databases and backups may have their own disks.
 get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do

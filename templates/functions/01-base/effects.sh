@@ -1,10 +1,10 @@
-# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". A dry run lists the
-# effects, and recover.sh shows them. With --apply, the script works out its effects again, and stops at any new one.
+# Makes sure that the operator has confirmed each effect of a script, such as "host-2 is removed". recover.sh shows the
+# effects that a dry run finds. With --apply, the script works them out again, and stops if one is new.
 
-# Declares one effect of this script. A dry run adds the effect to the confirmation prompt of recover.sh. With --apply,
-# exits if the operator has confirmed a prompt without this effect. The arguments are:
+# Declares one effect of this script, such as the removal of a host. A dry run adds the effect to the confirmation
+# prompt of recover.sh. With --apply, exits if the confirmed prompt lacked this effect. The arguments are:
 # - subject: what is affected (a host, a database or DATABASE:NODE)
-# - effect: KIND or KIND:VALUE:VALUE. It must have every value in the description, because descriptions are not compared
+# - effect: KIND or KIND:VALUE:VALUE. Descriptions are not compared, so include every value that the description shows
 # - description: the text that the operator sees
 announce_planned_effect() {
   local subject="$1" effect="$2" description="$3"
@@ -36,8 +36,8 @@ announce_planned_effects() {
   done <<<"${effects}"
 }
 
-# Succeeds if the operator has confirmed this script's effects in recover.sh. Fails in phases 2 to 4, because the
-# operator confirms them together with phase 1. Also fails in a child script, which is confirmed with its parent.
+# Succeeds if the operator has confirmed this script's own effects in recover.sh. Fails in phases 2 to 4, which are
+# confirmed together with phase 1. Also fails in a child script, which is confirmed with its parent.
 has_operator_confirmed_script() {
   can_prompt_operator && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }

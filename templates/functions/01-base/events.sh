@@ -18,8 +18,8 @@ record_event() {
   record_events "${event}}"
 }
 
-# Records one event for each line of JSON. Until the preflight checks have passed, events are only queued in memory
-# (EVENT_QUEUE). So a dry run records nothing, and neither does a run that fails those checks.
+# Writes events, one line of JSON each, to the log and to syslog. Until the preflight checks have passed, events are
+# only queued in memory (EVENT_QUEUE). So nothing is recorded by a dry run, or by a run that fails those checks.
 record_events() {
   local events="$1"
   local event
@@ -30,13 +30,13 @@ record_events() {
   # A colon after the script's name marks the line as an event, unlike an ordinary message that contains JSON.
   while IFS= read -r event; do LOG_NAME="${LOG_NAME}:" log "${event}"; done <<<"${events}" || true
   flush_to_disk "${LOG_FILE}" || true
-  # Errors are not sent to syslog: they may quote database rows, and more people can read syslog than this log.
+  # Errors are not sent to syslog, because they may quote database rows, and syslog has more readers than our log.
   if [[ "${events}" == '{"event":"error"'* ]]; then return 0; fi
   with_timeout 2 logger --tag plan-recovery --size 8192 <<<"${LOG_NAME} ${events//$'\n'/$'\n'${LOG_NAME} }" || true
 } 2>/dev/null
 
-# Logs a command that changes something, and counts it, so that the `end` event can report the number of changes. Each
-# change appends one byte to a file, because a counter variable would miss the changes made in subshells.
+# Logs and counts a command that changes something. The count is reported when the script ends. Each change appends one
+# byte to a file, because a counter variable would miss the changes made in subshells.
 log_change() {
   local command="$1"
   debug "run: ${command}"

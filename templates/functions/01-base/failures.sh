@@ -1,4 +1,4 @@
-# Error handling. A failed query must never be mistaken for the answer "no". So when a query fails, a function that
+# Error handling. A failed query must never be mistaken for the answer "no". After such a failure, a function that
 # prints a value returns an error, and a yes/no function aborts the script. Yes/no functions check the status of every
 # command themselves, because bash disables `set -e` inside a condition.
 
@@ -38,8 +38,8 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the preflight checks and all steps}"
 }
 
-# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. The exit trap turns
-# status 70 back into 1, because `die` uses 70 in place of 1.
+# Installs the error traps in a script that lacks the shared `main` function, such as triage.sh. `die` exits with 70
+# when it is asked for status 1, so the exit trap turns 70 back into 1.
 install_error_traps() {
   set -E
   shopt -s inherit_errexit
@@ -67,10 +67,9 @@ has_exit_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# Tells a program's negative answer, such as "not found", from a malfunction. Succeeds if the program has succeeded or
-# has given a negative answer. The first argument is a regular expression for such answers, and is matched against
-# "STATUS OUTPUT" in lower case. An operating system error, such as a full disk, is always a malfunction, because it
-# often makes a program also report invalid input.
+# Succeeds if a program has worked, even if its answer was negative, such as "not found". Fails on a malfunction. The
+# first argument is a regular expression for the negative answers. It is matched against "STATUS OUTPUT" in lower case.
+# A system error, such as a full disk, is always a malfunction, even if the program also reports invalid input.
 has_expected_outcome() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -94,8 +93,8 @@ is_permission_or_io_error() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the error message of a program that failed unexpectedly. If the program was killed, timed out or printed
-# nothing, only returns its status. Partial output is not shown, because it may contain secrets.
+# Exits with the error message of a program that failed unexpectedly. Returns the status instead if the program was
+# killed, timed out or printed nothing. The partial output of such a program is not shown, because it may have secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -123,7 +122,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Runs a command and prints its output. The first argument is a pattern for harmless failures, which return 0.
+# Runs a command and prints its output. Ignores a failure if "STATUS OUTPUT" matches the regex in the first argument.
 get_output_allowing_failure() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -132,7 +131,7 @@ get_output_allowing_failure() {
   printf '%s\n' "${output}"
 }
 
-# Returns the given status, which sets $? for the next command.
+# Sets $? to the given status, for a following command that reads $?.
 fail_with() {
   local status="$1"
   return "${status}"

@@ -1,4 +1,4 @@
-# Checks files with programs such as openssl. A program that malfunctions is never mistaken for a bad file.
+# Checks files with programs such as openssl. If the program itself malfunctions, the file is not reported as bad.
 
 is_certificate() {
   local file="$1"
@@ -23,7 +23,7 @@ verify_directory_checksums() (
   cd -- "${directory}" && sha256sum --check --strict "${@:2}" >/dev/null
 )
 
-# Accepts two exit statuses as "not a mount point": 32 since util-linux 2.37, and 1 in older versions.
+# Succeeds if a directory is a mount point. For "no", mountpoint exits with 32, or with 1 before util-linux 2.37.
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"

@@ -21,7 +21,7 @@ get_free_space() { measure_file_system %a "$1"; }
 # Prints the size of the file system of a path, in KiB.
 get_disk_size() { measure_file_system %b "$1"; }
 
-# Prints a block count of a path's file system, converted to KiB. The count is chosen by a `stat -f` format.
+# Prints the free or total space of a path's file system, in KiB. The first argument is a `stat -f` format: %a or %b.
 measure_file_system() {
   local field="$1" path="$2"
   local answer

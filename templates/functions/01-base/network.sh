@@ -1,5 +1,5 @@
-# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, and also if no name server
-# answers. To test whether a host is up, use look_up_host, which tells those two cases apart.
+# Prints the IP addresses of a host name or address. Prints nothing if the name is unknown, or if no name server
+# answers. Before testing whether a host is up, use look_up_host instead, which exits if no name server answers.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -37,8 +37,8 @@ is_host_name() {
   [[ ! "${address}" =~ ^[0-9.]*$|: ]]
 }
 
-# Succeeds if the resolver says that a host name does not exist. getent fails in the same way when no name server
-# answers. So this tries to connect with bash instead, whose error message gives the reason.
+# Succeeds if the resolver says that a host name does not exist. getent cannot tell an unknown name from a dead name
+# server. So this tries to connect with bash instead, whose error message gives the reason.
 is_name_unknown() {
   local name="$1"
   local error
@@ -121,8 +121,8 @@ probe_port() {
   echo "${best}"
 }
 
-# Prints `open`, `refused` or `silent` (no answer) for a port. An error on this machine makes the function fail instead.
-# Printing `silent` would be unsafe then, because the server would appear to be down although it may have quorum.
+# Prints `open`, `refused` or `silent` (no answer) for a port. Fails if the error is on this machine. Printing `silent`
+# would be unsafe then, because a server that has quorum would appear to be down.
 probe_ip_address() {
   local ip_address="$1" port="$2" seconds="$3"
   local error status=0
@@ -191,8 +191,8 @@ http_request() {
 }
 
 # Succeeds if the last curl command failed because of the server, the network or a certificate. Other failures, such as
-# a full disk, say nothing about the server. An unreadable local certificate counts as a certificate failure, so that
-# the scripts go on and let this machine join. That case arises on a new machine, or after a power cut.
+# a full disk, say nothing about the server. A local certificate that curl cannot read also counts. That is common on a
+# new machine or after a power cut, and must not stop the scripts that join the machine to the cluster.
 is_http_or_network_error() {
   local status="$?"
   case "${status}" in

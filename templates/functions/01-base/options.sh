@@ -46,7 +46,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Prints those of the given flags that this script was called with, and their values, one word per line.
+# Prints each flag in the arguments that is also on this script's command line, with its value. One word per line.
 list_given_options() {
   local flag
   for flag in "$@"; do

@@ -1,4 +1,4 @@
-# Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
+# Prints a message with the time. It goes to descriptor 3, so that $(...) never captures it. Write errors are ignored.
 print_line() {
   local text="$1"
   if has_session_dropped; then return 0; fi
@@ -70,7 +70,7 @@ request_prompt_for_option() {
 }
 
 # Prints a problem and exits, so that recover.sh asks the operator for the value of a missing option. Returns instead if
-# the option was given, or if recover.sh cannot prompt. The caller then reports the problem as an error.
+# the option was given, or if recover.sh cannot prompt. The caller must then report the problem as an error.
 exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -79,7 +79,7 @@ exit_to_prompt_for_option() {
   exit 78
 }
 
-# Prints advice for the operator. Under recover.sh, the advice is only logged, because recover.sh ends with its own.
+# Prints advice, such as what to run next. Under recover.sh, only logs it, because recover.sh gives its own advice.
 advise() {
   local text="$1"
   if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi

@@ -1,7 +1,7 @@
 # Ends the background jobs when a script exits. Their subshells are ended too, because a job does not forward signals.
 
-# Terminates all background jobs. Every process is suspended first, so that none can start a new process, or report
-# another's termination as a failure.
+# Terminates all background jobs. All their processes are suspended first. Otherwise one of them could start a new
+# process, or report the termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids

@@ -1,7 +1,7 @@
-# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+# Reads a line that the operator types, with the arguments of `read`. Fails at end of input, or after an hour.
 read_typed_line() {
   local question status=0
-  # Lock a file during the prompt, so that other scripts can see why this one is waiting (require_no_open_prompt).
+  # Lock a file during the prompt, so that other scripts can tell that this script is waiting for an answer.
   if [[ -n "${SHARED_SCRATCH:-}" ]]; then
     exec {question}>"${SHARED_SCRATCH}/question"
     echo "${BASHPID}" >&"${question}"
@@ -29,7 +29,7 @@ require_no_open_prompt() {
   done
 }
 
-# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
+# Prompts the operator, and succeeds if the answer is the given word. On a terminal, asks until it is that word or "no".
 ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed

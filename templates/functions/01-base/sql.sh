@@ -1,4 +1,5 @@
-# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
+# Reads SQL from standard input, and prints it with its parameters filled in. As in psql, each argument NAME=VALUE
+# replaces :'NAME' with a string literal.
 substitute_sql_parameters() {
   local sql variable value quote="'"
   IFS= read -rd '' sql || true

@@ -1,5 +1,5 @@
-# Puts sudo before each command in a message, so that an operator who used sudo can paste the command. Reads the message
-# from standard input, and prints it. Error and progress lines stay unchanged, because they only quote commands.
+# Reads a message from standard input, and prints it with sudo before each command, ready for the operator to paste.
+# Error and progress lines stay unchanged, because the commands in them are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |kill [0-9]|ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_command_pattern)" || return

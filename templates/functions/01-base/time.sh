@@ -10,7 +10,7 @@ get_uptime() {
 
 # Runs a program with a time limit in seconds, such as 1.3, and returns 124 if the limit is reached. No other function
 # calls `timeout`. The program gets its own process group, so it survives the SIGHUP of a dropped SSH session. It runs
-# in the background, because bash handles Ctrl-C at once only during `wait`.
+# in the background, because bash would delay the handling of Ctrl-C during a foreground command.
 with_timeout() {
   local seconds="$1"
   local tenths started ended status=0
@@ -22,7 +22,7 @@ with_timeout() {
   # process group, because older releases of uutils' timeout would leave the program running.
   if ((BASHPID != $$)); then trap 'kill -- "$!" "-$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  # Some versions of `timeout` report a timeout as 125 or 137. A program can exit that way too, so check the time.
+  # Some versions of `timeout` report a timeout as 125 or 137. Those have other causes too, so check the elapsed time.
   if ((status == 125 || status == 137)); then
     read -r ended _ </proc/uptime
     if ((10#${ended/./} - 10#${started/./} >= tenths * 10)); then status=124; fi

@@ -21,7 +21,7 @@ use_bundled_tools() {
 }
 
 # Verifies the checksums of the bundled tools. Hashing takes about a second, which would prolong the outage in phases 2
-# to 4. So the scripts that recover.sh starts skip the hashing if no file's inode or change time has changed.
+# to 4. So a script skips the hashing if its parent, such as recover.sh, has done it and no file has changed since.
 require_bundled_tool_checksums() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -48,7 +48,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  # Try to run each tool, because a security policy such as fapolicyd's can block even an executable file.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -69,7 +69,9 @@ print_version() {
 require_commands() {
   local name
   for name in "$@"; do
-    if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "install it in one of ${PATH}"; fi
+    if ! type -P "${name}" >/dev/null; then
+      die 69 "${name} is not installed" "install it in one of these directories: ${PATH}"
+    fi
   done
 }
 
@@ -95,10 +97,11 @@ require_version() {
   local version
   version=$(get_tool_version "${@:2}")
   if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
-    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
+    die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of these directories: ${PATH}"
   fi
 }
 
+# Runs a command such as `jq --version`, and prints the version number in its output, or nothing.
 get_tool_version() {
   local text
   text=$("$@" 2>/dev/null) || text=''
@@ -110,7 +113,7 @@ require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
   if ! has_support_for_options find / -maxdepth 0 -printf ''; then
-    die 69 'find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
+    die 69 'the find command lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
@@ -123,13 +126,13 @@ require_gnu_tar() {
   require_commands tar
   version=$(get_output_allowing_failure '^[12] .*(unrecognized|unknown|usage)' tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
-    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
+    die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of these directories: ${PATH}"
   fi
   require_version 1.29 tar --version
 }
 
-# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This is checked
-# first, because the resulting errors would look like a lock conflict or a damaged file.
+# Exits if any of the programs below is BusyBox's version, which lacks options that the scripts use. This check runs
+# first, because BusyBox's errors would otherwise look like a lock conflict or a damaged file.
 require_no_busybox() {
   local busybox name path
   local -a applets=()

@@ -1,6 +1,7 @@
-# Prints the changes that a step may make, with current addresses and values filled in. An empty argument means all
-# steps. Each row of CHANGES has the form FUNCTION|OPTION|CONDITIONS|CHANGE, where OPTION is a flag that the change
-# needs. For a single step, the conditions are left out, because a dry run shows a step only when they are met.
+# Prints the changes that this script may make, with current addresses and values filled in. Pass a step's command to
+# print only that step's changes, or '' to print all changes with their conditions. A dry run needs no conditions,
+# because it shows only the steps that would run.
+# Each row of CHANGES is FUNCTION|OPTION|CONDITIONS|CHANGE. A row with an OPTION is skipped unless that flag was given.
 show_planned_changes() {
   local step_command="$1"
   local row name flag conditions change

@@ -1,11 +1,11 @@
-# A host has "moved" if its IP address differs from the inventory's. Each script begins by writing the new address into
-# its variables, so that other functions need not handle moves.
+# A host has "moved" if its IP address differs from the inventory's. Each script first writes the new addresses into its
+# variables, so that other functions need not handle moves.
 #
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+# Each script saves the known moves in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables of hosts whose IP address has changed. The changes saved in plan-recovery/addresses
-# apply first, then --moved and --address. The arguments are the data directories in which to look for that file.
+# Updates the address variables of hosts whose IP address has changed. Reads the file plan-recovery/addresses, and then
+# the options --moved and --address, which override it. The arguments are the data directories that may have that file.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -13,7 +13,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # Skip a saved change if the inventory no longer has the former address: this bundle was compiled after the move.
+      # Skip a saved move if the inventory lacks the former address, because the bundle was then compiled after it.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then set_host_address "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -82,9 +82,9 @@ detect_new_server_addresses() {
   done <<<"${host_states}"
 }
 
-# Detects client hosts whose IP address has changed, from the API's list of hosts. A different address in that list is
-# not enough, because a host may never have reported the inventory's address. So the host's API must also be unreachable
-# at the known address, and listening at the reported one.
+# Detects client hosts whose IP address has changed, from the API's list of hosts. A host may always have reported a
+# different address than the inventory's. So it counts as moved only if its API is unreachable at the known address, and
+# is listening at the reported address.
 detect_new_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -123,8 +123,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an old IP address: the host has moved, or --address
-# was given. --address counts even if it matches the inventory, which may be newer than those files.
+# Succeeds if this host has moved, or --address was given. Its certificates and configuration may then have an old IP
+# address. --address counts even if it matches the inventory, because the inventory may be newer than those files.
 has_own_address_changed() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.

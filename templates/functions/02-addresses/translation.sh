@@ -23,15 +23,15 @@ is_own_address() {
   return 1
 }
 
-# Prints how to declare that an address reaches this machine through NAT.
+# Prints advice for an operator whose machine is behind NAT: add its address to /etc/plan-nat-addresses.
 print_nat_advice() {
   local address="$1"
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
 # Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, but not every router allows it. A refused connection is accepted if the API's port is closed
-# on loopback too, because the Control Plane is then simply stopped.
+# and etcd at that address, but not every router supports such connections. A refused connection passes if the API's
+# port is closed on loopback too, because the Control Plane is then simply stopped.
 require_hairpin_nat() {
   local port
   port=$(probe_port "${API_URL}")

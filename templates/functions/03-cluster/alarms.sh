@@ -1,5 +1,5 @@
-# etcd raises a CORRUPT alarm when its members have different data. The alarm names a member by its ID in decimal, or
-# names none if etcd cannot tell which member is wrong.
+# etcd raises a CORRUPT alarm when its members have different data. The alarm has the faulty member's ID in decimal,
+# unless etcd cannot tell which member is faulty.
 
 # Prints the ID of a server's etcd member in decimal, as it appears in an alarm.
 get_decimal_member_id() {

@@ -99,9 +99,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API lists a dead host as
-# healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or answer on its own
-# API.
+# Prints `healthy` if all the given hosts are healthy, and otherwise the first problem. The API's word is not enough,
+# because it lists a dead host as healthy for another 30 s. So each host must also answer on its own API, or have sent a
+# heartbeat after the Unix time in the first argument.
 probe_health_of_hosts() {
   local since="$1"
   local statuses
@@ -109,7 +109,7 @@ probe_health_of_hosts() {
   query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
-# Prints `healthy`, or the problem of one host (see probe_health_of_hosts).
+# Prints `healthy` if the API lists a host as healthy and the host shows signs of life. Otherwise prints the problem.
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
   local entry state updated_at reported api_state
@@ -134,13 +134,15 @@ require_synchronized_clock() {
   local header remote_time local_time skew
   header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
     || header=''
-  if [[ -z "${header}" ]]; then die 75 "could not read the time at ${RECOVERY_API}" 'run this script again in a minute'; fi
+  if [[ -z "${header}" ]]; then
+    die 75 "could not compare clocks: no time from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  fi
   remote_time=$(date -d "${header}" +%s)
   local_time=$(date +%s)
   skew=$((remote_time - local_time))
   if ((${skew#-} > 15)); then
     die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
-      'synchronize them, then run this script again'
+      'synchronize the two clocks, then run this script again'
   fi
 }
 
@@ -149,7 +151,7 @@ require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do
     if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy that file to this machine'
     fi
   done
 }

@@ -1,7 +1,7 @@
 # Issues certificates with the cluster's own certificate authority (CA).
 
-# Reissues the certificate PATH.crt, so that it also covers this host's new address. Its key and other names stay. The
-# CA's private key is piped from etcd to openssl, so that it is never written to a file.
+# Reissues the certificate PATH.crt, so that it also covers this host's new address. It keeps its key and its existing
+# names. The CA's private key is piped from etcd to openssl, so that the key is never written to a file.
 reissue_certificate() {
   local path="$1"
   local names serial error

@@ -59,6 +59,7 @@ remove_stale_learner() {
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
+# Exits unless this host is the only voting member of etcd.
 require_sole_voting_member() {
   local voters
   voters=$(get_voters)
@@ -71,7 +72,7 @@ require_sole_voting_member() {
 # Prints `healthy` if etcd can serve a linearizable read on all the given servers, and otherwise the first problem.
 probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
-# Prints `healthy`, or the problem of a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
+# Prints `healthy`, or what is wrong with a server's etcd. This is like `etcdctl endpoint health`, but needs no login.
 probe_member_health() {
   local host="$1"
   local client_url health='' reason
@@ -109,8 +110,8 @@ report_fault_tolerance() {
   advise "${state}"
   record_event voters text="${state}"
   add_to_summary "Cluster: ${state}"
-  # Under recover.sh, only the final verification warns about two voting members. Before then, two are normal, because
-  # recover.sh adds the servers one at a time.
+  # recover.sh adds the servers one at a time, so having two voting members is normal for a while. Under recover.sh,
+  # the warning therefore waits until the final verification.
   if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${JOB}" == 'verify' ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
@@ -128,8 +129,7 @@ get_etcd_key_prefix() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. That saves an etcd request and login on each later
-# read.
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT, so that later reads need not look it up again.
 load_etcd_key_prefix() {
   KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }

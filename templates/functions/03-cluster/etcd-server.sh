@@ -1,6 +1,6 @@
-# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
-# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
-# if etcd exits; get_etcd_failure then says why.
+# Starts a standalone etcd on a data directory, and makes it etcdctl's endpoint. The size limits are those of the
+# Control Plane's embedded etcd. The peer port listens only on loopback, so no member of the old cluster can connect.
+# Returns 1 if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -15,7 +15,7 @@ start_temporary_etcd() {
     --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
     --heartbeat-interval 20 --election-timeout 200
   )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # a larger database needs a longer wait
   log_change "etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
@@ -61,7 +61,7 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# Exits unless the temporary etcd's fatal error points to damaged data, rather than to a problem with this machine.
+# Exits unless the temporary etcd has failed because of damaged data, and not because of a problem with this machine.
 require_etcd_error_about_data() {
   local failure="$1"
   local files='wal|snap|database|backend|bucket|raft|member|version'
@@ -113,7 +113,7 @@ restore_snapshot() {
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(get_file_size "${file}") || return
   # Skip the checksum test if the snapshot has already been verified. Also skip it for a raw copy of member/snap/db,
-  # which has no checksum. The size of a raw copy is a multiple of 512 bytes.
+  # which has no checksum. A raw copy is recognized by its size, a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \

@@ -1,5 +1,5 @@
-# Calls one of etcd's HTTP endpoints. They work without quorum, because they need only a client certificate. etcdctl
-# would need a login, which etcd cannot accept without quorum.
+# Calls one of etcd's HTTP endpoints. These work without quorum, because they need only a client certificate. etcdctl
+# does not, because it must log in, and a login needs quorum.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -34,8 +34,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# Prints an etcd member's revision, read from its peer port. This works even if the client port does not answer yet: a
-# member serves clients only after it has first had a leader.
+# Prints an etcd member's revision, read from its peer port. This works even if the member has had no leader since it
+# started. Its client port does not answer in that state.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \

@@ -17,7 +17,7 @@ load_voters() {
 
 # Exits unless every voting member is healthy.
 require_healthy_voters() {
-  if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
+  if ! poll_until "${DEADLINE_API}" 'every voting member to be healthy' healthy probe_etcd_health "${VOTERS[@]}"; then
     die_timed_out "${LAST_STATE}" \
       'if that host is down, start it, or see one-server-down.md. If it is up, run triage.sh there. Then run this script again'
   fi

@@ -45,8 +45,8 @@ load_bundle_contents() {
   done
 }
 
-# Succeeds if this copy of the bundle leaves out a host on purpose, as the per-host archives of `plan pack` do. Such a
-# copy has no script for that host, but has scripts for another host. Any other missing script means an incomplete copy.
+# Succeeds if this copy of the bundle leaves out a host's scripts on purpose, as the per-host archives of `plan pack`
+# do. The omission counts as deliberate if all of that host's scripts are missing, while another host has some.
 is_host_omitted_from_bundle() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]

@@ -33,8 +33,8 @@ require_etcd_login() {
   fi
 }
 
-# Prints an error message that names the empty or truncated credential files in a data directory, or nothing. The
-# Control Plane does not fsync these files, so a power cut soon after a join can damage them.
+# Prints an error message if any credential file in a data directory is empty or truncated. The Control Plane does not
+# fsync these files, so a power cut soon after the host has joined can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local damaged
@@ -43,7 +43,7 @@ describe_damaged_credentials() {
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), so the Control Plane cannot start here. A power cut soon after a join can cause this"
 }
 
-# Exits if ca.crt is the only damaged credential file. The fix is simple then, because any other host has the same file.
+# Exits if ca.crt is the only damaged credential file. That case has a simple fix: copy the file from any other host.
 require_ca_certificate() {
   local directory="$1"
   local damaged
@@ -54,6 +54,7 @@ require_ca_certificate() {
   fi
 }
 
+# Prints the names of the empty or truncated credential files in a data directory, separated by commas.
 list_damaged_credential_files() {
   local directory="$1"
   local file damaged=''
@@ -107,8 +108,8 @@ require_valid_certificates() {
   done
 }
 
-# Prints advice on replacing a bad certificate and its key. Restoring a whole backup is not suggested, because that
-# would discard this host's newer etcd data. The scripts also refuse a restore while the cluster has quorum.
+# Prints advice on replacing a bad certificate and its key. The advice is never to restore a whole backup, which would
+# discard this host's newer etcd data. Besides, the scripts refuse to restore while the cluster has quorum.
 get_certificate_fix() {
   local directory="$1" name="$2"
   local record="${DATA_DIR}/plan-recovery/backup" archive=''
@@ -140,7 +141,7 @@ require_working_openssl() {
   local error
   if ! error=$(openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 2>&1 >/dev/null); then
     die 69 "could not check the certificates, because openssl fails here: ${error:0:500}" \
-      'correct its configuration (openssl.cnf), then run this script again'
+      'correct the configuration of openssl (openssl.cnf), then run this script again'
   fi
 }
 

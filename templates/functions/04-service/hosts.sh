@@ -1,6 +1,6 @@
-# Chooses the hosts that are not known at compile time: this host, the recovery host, and the host that a script acts
-# on. (A script in a host's own folder has that host's values compiled in.) These functions only choose from the
-# inventory. The preflight checks then verify the choice.
+# Decides at run time which host this machine is, which host is the recovery host, and which host a script acts on. (A
+# script in a host's own folder has that host's values compiled in.) These functions only pick hosts from the inventory.
+# The preflight checks then verify the choice.
 
 # Identifies this machine in the inventory. Sets HOST, and that host's addresses, paths and service name.
 # shellcheck disable=SC2034  # no script reads all of these
@@ -28,7 +28,7 @@ find_local_host() (
   echo "${HOST}"
 )
 
-# Sets HOST, and points a backup script at this server's own etcd and API. Exits on a client host, which has no etcd.
+# Sets HOST for a backup script, which then uses this server's own etcd and API. Exits on a client host (no etcd).
 select_local_server() {
   select_local_host
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then
@@ -42,7 +42,8 @@ require_known_host() {
   if ! is_one_of "${host}" "${HOSTS[@]}"; then die 64 "${host} is not a host of this cluster" "choose from: ${HOSTS[*]}"; fi
 }
 
-# Sets RECOVERY_HOST. In order of precedence: --recovery-host, the inventory's only recovery host, the argument.
+# Sets RECOVERY_HOST from the option --recovery-host. Without that option, uses the inventory's recovery host if there
+# is only one, and otherwise the argument.
 select_recovery_host() {
   local host="${1:-}"
   if ((${#RECOVERY_HOSTS[@]} == 1)); then host="${RECOVERY_HOSTS[0]}"; fi
@@ -109,7 +110,7 @@ select_target_host() {
   done
   TARGET="${OPTIONS[--target]:-}"
   if ! is_one_of "${TARGET}" "${choices[@]}"; then
-    die 64 "this script needs a target host${TARGET:+, and cannot act on ${TARGET}}" \
+    die 64 "this script needs --target, to name another host to act on${TARGET:+. It cannot act on ${TARGET}}" \
       "add --target with one of: ${choices[*]}"
   fi
 }

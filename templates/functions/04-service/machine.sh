@@ -19,8 +19,8 @@ require_host_address() {
   require_hairpin_nat
 }
 
-# Exits if /etc/machine-id differs from the inventory's ID for this host. A replacement machine has a different ID, so a
-# machine without credentials is not checked. Once it has joined, the ID saved by record_machine_id is accepted too.
+# Exits if /etc/machine-id differs from the inventory's ID for this host. There are two exceptions, both for replacement
+# machines. A machine without credentials is not checked, and the ID saved by record_machine_id is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -80,7 +80,7 @@ get_hosts_by_machine_id() {
 # Prints the hosts whose address belongs to this machine. Looks up names in parallel, in case DNS is down too.
 get_hosts_by_address() {
   local own
-  # 127.0.1.1 counts as an own address, because Debian resolves a machine's own name to it.
+  # 127.0.1.1 counts as an address of this machine, because Debian resolves the machine's name to it.
   own=$(
     list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
@@ -96,7 +96,7 @@ print_host_if_at_addresses() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Prints the given suggestion to remove a host. Prints nothing if the host's original machine is known to be running.
+# Prints the argument `advice`, which suggests removing a host, unless that host's original machine is known to be up.
 print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi

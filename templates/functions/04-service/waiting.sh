@@ -1,6 +1,6 @@
 # Waits for something that depends on this host's Control Plane.
 
-# Like wait_for, but a timeout reports the service's own error, if any. Waiting longer does not help a failed service.
+# Waits like wait_for. On a timeout, reports the service's own error if it has one, since a longer wait would not help.
 wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then

@@ -4,14 +4,14 @@
 # have to say so only once.
 # Rule: the map LOST_HOST_ACTION_OF has `replace` or `retire` for each permanently lost host.
 # - Every other host is expected to return.
-# - An option or an answer changes the decision only for the hosts that it names.
+# - A command-line option, or an answer at a prompt, changes the decision only for the hosts that it names.
 # - A decision is deleted when its host is back or has been removed, or when the recovery ends.
-# - A decision lets a promotion go on without that host, even with --yes. It never confirms the host's removal.
+# - Promotions do not wait for a permanently lost host, even with --yes. Its removal is still confirmed separately.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
 # Loads the operator's decisions to replace or retire lost hosts into LOST_HOST_ACTION_OF. The argument is the value of
-# the etcd key plan-recovery/incident. An empty argument means "no decisions", so a caller must stop if it cannot read
-# that key.
+# the etcd key plan-recovery/incident. A caller that cannot read the key must stop, because an empty argument would be
+# taken as "no decisions".
 load_lost_host_decisions() {
   local record="$1"
   local entry entries=''
@@ -51,8 +51,8 @@ format_lost_host_decisions() {
   echo "${entries}"
 }
 
-# Records the hosts in --also and --retire as permanently lost, in LOST_HOST_ACTION_OF. --also says only that a host is
-# lost, so it does not overwrite an earlier decision to retire that host.
+# Adds the hosts named by the options --also and --retire to LOST_HOST_ACTION_OF, as permanently lost. A host in --also
+# is to be replaced, unless the operator has already decided to retire it.
 add_lost_hosts_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do LOST_HOST_ACTION_OF["${host}"]="${LOST_HOST_ACTION_OF["${host}"]:-replace}"; done

@@ -13,7 +13,8 @@ save_recovery_status_to_etcd() {
   run etcdctl_timed put plan-recovery/incident "${record}"
 }
 
-# Succeeds if no host has been restored, removed or added since the last verification.
+# Succeeds if the cluster has been verified, and no restore or change of hosts has happened since. The argument is the
+# value of the etcd key plan-recovery/incident.
 is_cluster_verified() {
   local record="$1"
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"

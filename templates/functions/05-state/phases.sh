@@ -8,7 +8,7 @@ continue_current_recovery() {
   select_current_recovery_dir
   current=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${current}" && "${current}" != "${RUN_DIR}" ]]; then
-    die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    die 78 'phase 1 was run from another bundle' "continue with the bundle that ran phase 1, or run ${PREPARE_SCRIPT} first"
   elif is_recovery_abandoned; then
     die 78 'the recovery that phase 1 began was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   elif ! has_marker_file id || { ! has_finished_job "${RUN_DIR}" prepare && ! has_started_restored_cluster; }; then
@@ -38,8 +38,8 @@ load_phase_1_checkpoint() {
   read -r APPLIED_PLAN APPLIED_UPTIME ORIGINAL_DIGEST <"${RUN_DIR}/prepare.${HOST}.done"
 }
 
-# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
-# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
+# Exits with status 0 if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify etcd's files directly, so they must never run once the Control Plane has used those files.
 exit_if_phase_done() {
   if has_started_restored_cluster; then exit_already_done; fi
   exit_if_done

@@ -1,8 +1,8 @@
-# Works out how far a recovery has come on this host, from the marker files in its directory. Several files can each
-# prove that a stage was reached, so deleting one by accident does not repeat the stage. The file names of earlier
-# releases are recognized too.
+# Works out how far a recovery has come on this host, from the marker files in the recovery's directory. Any one of
+# several files proves that a stage was reached. So a stage is not repeated if someone deletes a file by accident. The
+# file names of earlier releases are recognized too.
 
-# Succeeds if any of the given jobs (kinds of script, such as `verify`) has finished in a recovery's directory.
+# Succeeds if a recovery's directory shows that any of the given jobs has finished. A job is a script, such as `verify`.
 has_finished_job() {
   local directory="$1" job
   for job in "${@:2}"; do
@@ -68,20 +68,20 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if phase 4 has allowed the Control Plane to start on this host, by creating the start guard's directory,
-# joined/RECOVERY_ID. Rejoining hosts create that directory too. So this also requires the file `source`, which only the
-# recovery host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. Phase 4 does so by creating the directory
+# joined/RECOVERY_ID for the start guard. Hosts that rejoin create that directory too. So this function also looks for
+# the marker file `source`, which only the recovery host has.
 has_allowed_restored_etcd_start() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the latest recovery under plan-recovery/, or nothing. Any bundle may have begun that recovery.
-# "Latest" goes by modification time, because recovery numbers restart at 1 on a rebuilt recovery host.
+# Prints the directory of the latest recovery under plan-recovery/, whichever bundle began it, or nothing. Recoveries
+# are compared by modification time, because their numbers restart at 1 on a rebuilt recovery host.
 get_current_recovery_dir() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done

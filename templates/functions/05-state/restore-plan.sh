@@ -18,18 +18,21 @@ load_restore_plan() {
   fi
 }
 
-# Exits unless --save-plan can write its file without destroying anything but an earlier restore plan.
+# Exits unless the file named by --save-plan can be written. An existing file must be empty or an earlier restore plan.
 require_writable_plan_file() {
   local file="${OPTIONS['--save-plan']:-}"
   if [[ -z "${file}" ]]; then
     return 0
   elif [[ ! -e "${file}" ]]; then
-    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then die 64 "cannot create ${file}" 'name a file in a writable directory'; fi
+    if [[ ! -d "${file%/*}/" || ! -w "${file%/*}/" ]]; then
+      die 64 "cannot create ${file}" 'give --save-plan a file in a writable directory'
+    fi
   elif [[ ! -f "${file}" ]] || { [[ -s "${file}" ]] && ! has_match -m 1 -E '"format": ?"restore-plan/1"' -- "${file}"; }; then
-    die 64 "${file} exists, and is not a restore plan" 'name another file'
+    die 64 "${file} exists, and is not a restore plan" 'give --save-plan another file name'
   fi
 }
 
+# Copies a restore plan to the file that --save-plan names.
 save_restore_plan() {
   local plan="$1"
   cat -- "${plan}" >"${OPTIONS['--save-plan']}"
@@ -61,8 +64,8 @@ get_restore_plan_field() {
   jq -Rsrc "fromjson? | objects | ${filter} | values" "${RUN_DIR}/restore-plan.json"
 }
 
-# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. Earlier releases
-# had no restore plan, and recorded that fact in the marker file `current`.
+# Succeeds if the restored etcd data cannot have missed a failover, and so names the current primaries. The answer comes
+# from the restore plan. Earlier releases had no restore plan, so their marker file `current` is read too.
 is_restored_data_current() {
   local rule
   rule=$(get_restore_plan_field .promotion.rule) || abort

@@ -13,6 +13,7 @@ create_marker_file() {
   run flush_to_disk "${RUN_DIR}"
 }
 
+# Tells the operator that this script has nothing left to do, and exits with status 0.
 exit_already_done() {
   if [[ -n "${PLAN_SCRATCH:-}" ]]; then exit 0; fi # the calling phase prints the message
   if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
@@ -25,8 +26,8 @@ exit_if_done() {
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. The recovery must have begun on RECOVERY_HOST,
-# with this bundle or with a bundle that differs only in its timeouts. Such bundles have different IDs (PLAN), but share
-# the digest PLAN_FAMILY, which is part of each new recovery ID.
+# with this bundle or with a bundle that differs only in its timeouts. Changing a timeout changes a bundle's ID (PLAN),
+# but not its digest PLAN_FAMILY. So each new recovery ID includes that digest.
 is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]] \
@@ -41,8 +42,8 @@ generate_recovery_id() {
   echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
 }
 
-# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. Recovery directories are named
-# after PLAN, the bundle's ID. So this sets PLAN to the ID of the bundle that began the recovery.
+# Sets PLAN, the bundle's ID, to the ID of the bundle that began the current recovery. Recovery directories are named
+# after PLAN. So a bundle that was recompiled with other timeouts needs the earlier ID to continue that recovery.
 use_plan_id_of_current_recovery() {
   local directory
   directory=$(get_current_recovery_dir plan-recovery)
@@ -72,10 +73,11 @@ select_current_recovery_dir() {
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
+# Sets RUN_DIR to the directory for a new recovery, by adding 1 to the number at the end of its name.
 select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 # Exits unless any rollback on this host has finished, and no cluster from an unfinished recovery is running. Sets
-# RUN_DIR for phase 1. A recovery in progress is continued, but a new one begins if the latest has reached phase 4.
+# RUN_DIR for phase 1, which continues the latest recovery. If that recovery has reached phase 4, a new one begins.
 select_recovery_dir_for_phase_1() {
   local state
   select_latest_recovery_dir
@@ -144,7 +146,7 @@ require_no_partial_rollback() {
 # with first, because the etcd data that it has set aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_recovery_dir "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -159,8 +161,8 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-# Prints the recovery host of this host's latest recovery, or nothing. If that recovery's `id` file has been deleted,
-# this falls back on the names of the recovery directories.
+# Prints which server was the recovery host in the latest recovery that this host took part in, or nothing. If that
+# recovery's `id` file has been deleted, this falls back on the names of the recovery directories.
 get_recorded_recovery_host() {
   local directory host
   directory=$(get_current_recovery_dir "${DATA_DIR}/plan-recovery")
@@ -218,7 +220,7 @@ create_recovery_dir() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # avoids snapshots/, which may be a network mount that hangs
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -228,8 +230,8 @@ create_recovery_dir() {
 }
 
 # Succeeds if the start guard lets this host's Control Plane start. The guard requires the directory joined/RECOVERY_ID,
-# which a server with old etcd data lacks. The directory is outside RUN_DIR, so that the service can still start after
-# someone deletes RUN_DIR to free space.
+# which a server with old etcd data lacks. That directory is outside RUN_DIR, so that deleting RUN_DIR to free space
+# does not block the Control Plane.
 is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 # Creates the directory that the start guard requires, so that this host's Control Plane can start.
@@ -238,6 +240,7 @@ allow_service_start() {
   run flush_to_disk plan-recovery/joined
 }
 
+# Removes the directory that the start guard requires, so that the guard blocks this host's Control Plane again.
 block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 # Prints the ID of the recovery that restored this cluster, which is stored in the etcd key plan-recovery.

@@ -1,4 +1,4 @@
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+# A recovery deletes no data. It moves the old files into the directory RUN_DIR/before, so a rollback can put them back.
 
 # Moves files or directories from the data directory into RUN_DIR/before. Nothing there is overwritten: if an earlier
 # attempt has already used the name, the file goes to RUN_DIR/attempt-N instead.
@@ -26,6 +26,7 @@ copy_for_rollback() {
   done
 }
 
+# Copies a file or directory so that the copy appears complete or not at all, even across a power cut.
 copy_atomically() {
   local source="$1" target="$2"
   run rm -rf -- "${RUN_DIR:?}/copying"

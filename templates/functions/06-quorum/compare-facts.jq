@@ -1,6 +1,6 @@
 # Reads two restore plans, and describes the first difference in what check.sh found on the hosts. Ignores
-# times. Also ignores the databases, which only serve to predict the outcome. They come from the etcd data, so
-# comparing its revision is enough.
+# timestamps. Also ignores the list of databases, which is only used to predict the outcome. That list is read
+# from etcd, so any change to it also changes etcd's revision, which is compared.
 def describe_host: "\(.state // "unknown")\(if .revision then " at revision \(.revision)" else "" end)";
 
 [inputs.facts | del(.uptime, .time, .databases)] as [$old, $new]

@@ -14,8 +14,8 @@ require_valid_fenced_option() {
   done
 }
 
-# Exits unless the operator confirms that each unreachable server is off. A saved restore plan is no confirmation,
-# because a server may have been switched on since. Sets HAS_WAITED if the operator had to be asked.
+# Exits unless the operator confirms that each unreachable server is off. This applies even with a saved restore plan,
+# because a server may have been switched on since the plan was saved. Sets HAS_WAITED if the operator was prompted.
 require_fencing() {
   local servers="${RESTORE[fence]:-}" host
   local -a unconfirmed=()

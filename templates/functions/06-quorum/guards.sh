@@ -12,7 +12,7 @@ require_restore_plan_still_valid() {
   require_unexpired_plan 'phase 1' "${APPLIED_UPTIME}" "${fix}"
   addresses=$(format_new_addresses)
   if [[ "${addresses}" != "${RESTORE[addresses]:-}" ]]; then
-    die 78 "the changed host addresses differ between this run (${addresses:-none}) and phase 1 (${RESTORE[addresses]:-none})" "${fix}"
+    die 78 "the list of hosts with a new address has changed since phase 1, from ${RESTORE[addresses]:-none} to ${addresses:-none}" "${fix}"
   fi
   require_service_stopped
   original=$(get_original_data_dir)
@@ -23,7 +23,7 @@ require_restore_plan_still_valid() {
   require_no_concurrent_recovery
 }
 
-# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on this data
+# Locks etcd's database file until the script exits. etcd needs the same lock, so it cannot start on that file
 # meanwhile.
 lock_etcd_database() {
   local file="$1"
@@ -31,12 +31,12 @@ lock_etcd_database() {
   if [[ ! -e "${file}" ]]; then return; fi
   exec {descriptor}<"${file}"
   if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop that process (fuser -v lists it), then run this script again'
   fi
 }
 
-# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. Someone else may
-# have stopped a missing server to run a second recovery there, which would cause split brain.
+# Exits unless every server that was running in phase 1 still answers, or was stopped by this recovery. If a server has
+# gone missing, someone may have stopped it to run a second recovery there. Two recoveries would cause split brain.
 require_no_concurrent_recovery() {
   local host
   for host in ${RESTORE[survivors]:-}; do
@@ -55,9 +55,9 @@ probe_surviving_server() {
 }
 
 # Exits unless the other servers still have no leader and no majority, and none has newer data. Each of phases 2 to 4
-# repeats this check, because a fenced host may have come back. The argument is the connection timeout. Phases pass 0.3
-# s to keep the outage short, except when they expose the restored data to other hosts. They then use the default, which
-# lets TCP resend a lost packet.
+# repeats this check, because a fenced host may have come back.
+# The argument is the connection timeout, usually 0.3 s to keep the outage short. Before other hosts can reach the
+# restored data, a phase uses the longer default instead, which gives TCP time to resend a lost packet.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   assess_quorum_of_servers "${OTHER_SERVERS[*]}" "${seconds}"
@@ -73,9 +73,10 @@ require_no_other_cluster() {
   fi
 }
 
-# Records that the old cluster has gone on without this host: another server was seen with a leader. The evidence must
-# be saved, because the operator may power that server off next. The argument is the revision of this host's data. A dry
-# run saves the evidence only if its restore plan may be applied later (--save-plan, or an interactive recover.sh).
+# Saves the fact that another server was seen with a leader, which means that the old cluster has gone on without this
+# host. The operator may power that server off next, and no probe would then show the fact. The argument is the revision
+# of this host's etcd data. A dry run saves the fact only if its restore plan may be applied later: with --save-plan, or
+# under an interactive recover.sh.
 record_old_cluster_leader() {
   local revision="$1"
   if [[ -z "${revision}" ]]; then return 0; fi
@@ -84,16 +85,16 @@ record_old_cluster_leader() {
   run write_file plan-recovery/leader-seen <<<"${revision}"
 }
 
-# Succeeds if the restore plan is wrong to treat this host's etcd data as current. The evidence is that the old cluster
-# was seen with a leader (see record_old_cluster_leader), and this host's revision has not advanced since.
+# Succeeds if this host's etcd data may be out of date, although the restore plan treats it as current. That is so if
+# the old cluster was seen with a leader (record_old_cluster_leader), and this host's revision has not risen since.
 has_seen_old_cluster_leader() {
   [[ -n "${RESTORE[currentRevision]:-}" && -e plan-recovery/leader-seen ]] \
     && ((RESTORE[currentRevision] <= $(<plan-recovery/leader-seen)))
 }
 
 # Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, and a returning server may have
-# restored quorum meanwhile. If the local etcd does not answer, this exits as soon as any fenced server is back, because
-# quorum would need such a server.
+# restored quorum meanwhile. If the local etcd does not answer, this checks the fenced servers instead. It exits if any
+# of them is back, because that server may have restored quorum.
 require_local_etcd_still_leaderless() {
   local has_leader absent host listening
   local -a peer_urls=()
@@ -116,10 +117,10 @@ require_same_facts() {
   if [[ -n "${change}" ]]; then exit_for_stale_plan "${change}"; fi
 }
 
-# Exits because the restore plan is out of date. An interactive recover.sh then makes a new one, and asks again.
+# Exits because the restore plan is out of date. An interactive recover.sh then makes a new plan for confirmation.
 exit_for_stale_plan() {
   local change="$1" fix='run this script again'
   if can_prompt_operator && ! is_dry_run; then exit_to_confirm_again "${change}"; fi
-  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. It keeps the work done so far'; fi
+  if [[ -n "${OPTIONS[--plan]:-}" ]]; then fix='save a new plan with --save-plan FILE. The work done so far is kept'; fi
   die 75 "this has changed since the restore plan was made: ${change}" "${fix}"
 }

@@ -1,5 +1,5 @@
 # The old cluster can run without this host: behind a network partition, or when its servers boot again. Patroni may
-# then promote a replica there, which this host's etcd data knows nothing about.
+# then promote a replica there, and this host's etcd data would not show that promotion.
 
 # Detects split brain, by probing the servers outside the restored cluster. The arguments are the restored cluster's
 # voting members and a connection timeout. Prints `HOST serving` for a server that has a leader, and so runs the old

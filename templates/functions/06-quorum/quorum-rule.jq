@@ -1,13 +1,16 @@
-# The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh. Tests make watch.sh agree.
+# The rule that decides whether quorum is lost, for phases 1 to 4 and triage.sh.
+# watch.sh has its own version of the rule, and tests check that the two agree.
 # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
 # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
 def quorum_size: length / 2 | floor + 1;
+# Returns the IDs of the servers that are in any of the given states.
 def ids_in(states): map(select(.state | IN(states)).id);
 
 # Returns each server's list of voting members, because the servers can disagree. If no server reports a list,
 # returns the inventory's servers as the only list.
 def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+# Returns the voting members that are not in the inventory.
 def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
 # Counts the voting members that can run. Servers may report different member lists, and quorum is lost only

@@ -59,12 +59,12 @@ require_quorum_lost() {
 }
 
 # Exits if a client host's API is up, which proves that some etcd cluster has a leader. An outdated bundle may list the
-# current servers as client hosts. Without this check, it would mistake their healthy cluster for a lost one.
+# current servers as client hosts. Without this check, such a bundle would treat their healthy cluster as lost.
 require_no_serving_client() {
   local serving
   serving=$(query_each_in_parallel "${CLIENTS[*]}" print_host_if_serving | paste -sd ' ')
   if [[ -n "${serving}" ]]; then
-    die 78 "the API is up on ${serving}, so some cluster has quorum, but not with the servers in this bundle's inventory" \
+    die 78 "the API is up on ${serving}, so some cluster has quorum. Its servers are not those in this bundle's inventory" \
       "use a current bundle. If the Control Plane on ${serving} belongs to a different cluster, stop it instead, and run this script again"
   fi
 }
@@ -86,7 +86,7 @@ get_quorum_not_lost_advice() {
 }
 
 # Exits unless etcd has stopped at the former address of every server that has moved.
-# Then probes the given servers, with a connection timeout of `seconds`, and decides whether quorum is lost.
+# Then probes the given servers, and decides whether quorum is lost. The second argument is the connection timeout.
 assess_quorum_of_servers() {
   local servers="$1" seconds="${2:-}"
   require_no_etcd_at_old_addresses "${seconds}"
@@ -120,13 +120,13 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
+# Exits if a voting member is not in this bundle's inventory. The scripts could neither probe such a server, nor have it
+# fenced, nor keep it stopped.
 require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory as a server and compile again'
+      'use a current bundle, or add that server to the inventory and compile again'
   fi
 }
 

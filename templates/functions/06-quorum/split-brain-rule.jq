@@ -4,8 +4,8 @@
 
 # Lists the servers outside $cluster that have their own leader (`serving`), or may have one (`unknown`). A
 # server is outside if its cluster ID differs, or if $cluster.members lacks its name. The ID alone is not
-# enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may be
-# just slow. So it counts as `unknown` if most of its voting members are up.
+# enough, because etcd keeps it on --force-new-cluster. A server that answers only on its peer port may have a
+# leader and just be slow. So it counts as `unknown` if a majority of its voting members is up.
 def find_other_cluster($cluster):
   map(select((.clusterId and $cluster.clusterId and .clusterId != $cluster.clusterId)
     or ($cluster.members and (.id | IN($cluster.members[]) | not))))

@@ -1,7 +1,7 @@
 # After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
 # slow start is not mistaken for another loss of quorum.
 
-# Waits while this server's Control Plane is starting after a recovery. Succeeds if the Control Plane then serves.
+# Waits while this server's Control Plane is starting after a recovery. Succeeds if its API comes up.
 wait_for_local_control_plane() {
   local directory state damage
   if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
@@ -17,7 +17,8 @@ wait_for_local_control_plane() {
   [[ "${LAST_STATE}" == 'serving' ]]
 }
 
-# Prints `serving`, `starting` or `down`. `down` means that waiting is useless, as when too few voting members run.
+# Prints the state of this server's Control Plane: `serving`, `starting` or `down`. `down` means that waiting is
+# useless, for example because too few voting members are running.
 probe_local_control_plane_start() {
   local has_leader api_state='silent' voters
   has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return

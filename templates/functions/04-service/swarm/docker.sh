@@ -1,6 +1,6 @@
 # Runs a Docker command, and retries it on failure, because a Swarm is unreliable for a minute after it loses managers.
-# A command that has taken effect despite its error is not repeated. Permanent errors end the script. They are
-# recognized by their text, because Docker has no separate exit status for them.
+# A command is not repeated if it has taken effect despite its error. A permanent error, such as "not found", ends the
+# script. Such errors are recognized by their text, because Docker has no separate exit status for them.
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
@@ -74,7 +74,7 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+# Prints a Swarm service's replica count. Gives up after 3 s, rather than wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'

@@ -8,8 +8,8 @@ map_container_paths() {
     | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
 }
 
-# Prints the newest container of this host's service as JSON, or nothing if there is none. Unlike get_latest_container,
-# it does not wait for Docker.
+# Prints the newest container of this host's Control Plane as JSON, or nothing if there is none. Unlike
+# get_latest_container, this does not retry if Docker fails.
 inspect_own_container() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return

@@ -31,7 +31,7 @@ pin_service() {
   old_node=$(get_pinned_node "${service}")
   if [[ "${old_node}" == "${node}" ]]; then return; fi
   constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+  while IFS= read -r constraint; do # drop constraints that only the old node meets: its ID, name or labels
     if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
       changes+=(--constraint-rm "${constraint}")
     fi
@@ -87,14 +87,15 @@ start_client_service() {
 }
 
 # Moves a client host's Control Plane service to a new Swarm node. If no registry serves the image, the node must
-# already have it. A manager cannot check that, so this assumes:
+# already have the image. A manager cannot see another node's images, so this assumes:
 # - A host that the Control Plane still lists has its old disk, and so has the image with its digest.
-# - A new machine has at most an image from `docker load`, without a digest. So its service is switched to the tag.
-# The placement constraint is changed last, because a rerun takes it as proof that the move is complete.
+# - A new machine has at most an image from `docker load`, without a digest. So its service must use the tag alone.
+# The placement constraint is changed last, because a rerun takes the new constraint as proof that the move is complete.
 move_client_service() {
   local service="$1" node="$2" host="$3"
   local old_node image advice
-  # Declare the effect here too. The preflight checks miss it if the node joins after them, or if Docker did not answer.
+  # The operator must confirm that the old Swarm node is removed. The preflight checks may not have asked for that,
+  # because the new node had not joined yet, or because Docker did not answer.
   old_node=$(get_pinned_node "${service}")
   if [[ -n "${old_node}" && "${old_node}" != "${node}" ]]; then announce_swarm_node_replacement "${host}"; fi
   image=$(get_service_image "${service}")
@@ -128,12 +129,12 @@ has_replacement_swarm_node() {
   local pinned state
   pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
     .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
-  state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
+  state=$(probe_client_node "${host}") || return 1 # the host has neither a new nor an old Swarm node
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Prints evidence that a host's original machine is up: a phrase saying that its Swarm node is ready. Fails if the node
-# is not ready.
+# Prints a phrase for an error message if a host's old Swarm node is ready, which shows that its original machine is up.
+# Fails if the node is not ready.
 describe_if_swarm_node_ready() {
   local host="$1"
   local state

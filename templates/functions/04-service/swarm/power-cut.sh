@@ -1,6 +1,6 @@
 # Exits unless Docker's data directory is writable, and the clock is within the validity of the Swarm certificate. With
 # the argument `force-new-cluster`, an expired certificate may pass, because forcing a new Swarm cluster renews it. The
-# directory is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
+# path is read from daemon.json, because "docker info" needs a running Docker, and takes 20 s without a leader.
 require_usable_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -17,9 +17,9 @@ require_usable_machine() {
     'if the time is wrong, set the clock (timedatectl), run systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. (A
-# Swarm without a leader renews no certificates itself.) That command needs this manager to be still running, because
-# Docker cannot restart a manager whose certificate has expired.
+# Succeeds if the Swarm certificate has expired, but "docker swarm init --force-new-cluster" can still renew it. That
+# works only while this manager is still running, because Docker cannot restart a manager with an expired certificate. A
+# Swarm without a leader does not renew certificates by itself.
 can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO

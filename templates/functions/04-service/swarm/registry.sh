@@ -8,8 +8,8 @@ is_in_registry() {
   return 1
 }
 
-# Succeeds if an image's registry either serves the image or asks for a login. A login request counts because the
-# Control Plane may have credentials for that registry.
+# Succeeds if an image's registry either serves the image or asks for a login. Asking for a login is good enough,
+# because the Control Plane may have credentials for that registry.
 is_registry_answering() {
   local image="$1"
   local http_status
@@ -29,15 +29,15 @@ has_tag() {
   [[ "${name##*/}" == *:* ]]
 }
 
-# Succeeds if an image's tag names a version. A tag such as "latest" is unsafe without a digest, because it moves to
-# each new release. A newer Control Plane would migrate the data irreversibly.
+# Succeeds if an image's tag names a version. A tag such as "latest" is unsafe without a digest. It could start a newer
+# Control Plane, which would migrate the data irreversibly.
 has_version_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:*[0-9]* ]]
 }
 
-# Makes a service refer to its image by tag alone, so that it can use an image from `docker load`. Such an image lacks
-# the digest to which `docker stack deploy` has pinned the service. The caller must check that the tag names a version.
+# Makes a service refer to its image by tag alone, so that it can use an image from `docker load`. `docker stack deploy`
+# pins a service to a digest, and a loaded image has none. The caller must check that the tag names a version.
 switch_service_to_image_tag() {
   local service="$1" image="$2"
   info "No registry serves ${image}, so ${service} now uses the tag alone"

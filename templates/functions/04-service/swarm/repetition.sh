@@ -1,11 +1,12 @@
 # Decides whether to retry a Docker command after a timeout, when the command may have taken effect anyway. Most
 # commands are safe to repeat. The exceptions are:
-# - service update: a second --force restarts the service again, and a second --constraint-add adds a duplicate. After a
-#   second --mount-add, Swarm never schedules the task that is waiting for a lost server.
-# - swarm leave, node update --label-rm, service create and service rm, which fail the second time.
+# - service update --force, which would restart the service again
+# - service update --constraint-add, which would add a duplicate
+# - service update --mount-add, after which a lost server's service would never start when the server returns
+# - swarm leave, node update --label-rm, service create and service rm, which fail the second time
 
-# Prints a service's spec before an update that must not run twice. After a timeout, a changed spec shows that the
-# update has taken effect. For any other Docker command, prints nothing.
+# Prints a service's current spec if the arguments are a "docker service update" that must not run twice. Otherwise
+# prints nothing. If the update times out, the caller compares the specs to learn whether it has taken effect.
 get_spec_before_update() {
   local unrepeatable='^service update (.* )?--(force|constraint-add|mount-add) '
   if [[ "$*" =~ ${unrepeatable} ]]; then

@@ -40,8 +40,8 @@ require_service_matches_inventory() {
 # Prints "docker service inspect" for this host's Control Plane, without waiting for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
-# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. This repeats a
-# preflight check, because that check is skipped while the Swarm has no leader.
+# Exits if Swarm would not start the Control Plane on this machine, with the inventory's data directory. The preflight
+# checks test this too, but have to skip the test while the Swarm has no leader.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -50,6 +50,7 @@ require_startable_service() {
   require_placement_matches_host "${service}"
 }
 
+# Exits unless a container has the inventory's data directory and ports. The argument is its JSON from "docker inspect".
 require_container_matches_inventory() {
   local container="$1"
   local sources environment config
@@ -195,8 +196,8 @@ start_returning_service() {
   fi
 }
 
-# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
-# listed. Checks the two newest tasks, because the newest has no error yet during its restart delay.
+# Exits if a service's task has failed, and shows the task's error. Returns if a task is running, or if the tasks cannot
+# be listed. Looks at the two newest tasks, because the newest has no error while it waits out the restart delay.
 require_no_service_error() {
   local service="$1"
   local error
@@ -212,8 +213,8 @@ require_no_service_error() {
   fi
 }
 
-# Prints the state of a returning host's API, or why no container is running. The state "swarm error" is permanent. It
-# means that Docker has failed to rejoin the Swarm after --force-new-cluster on another manager, and has stopped trying.
+# Prints the state of a returning host's API. If the Control Plane is not running, prints `no container` or `swarm
+# error`. The latter is permanent: Docker has given up rejoining the Swarm after --force-new-cluster on another manager.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -239,6 +240,7 @@ require_stoppable_service() {
   fi
 }
 
+# Stops this host's Control Plane. Without a Swarm leader its service cannot be scaled, so its containers are killed.
 stop_service_for_rollback() {
   local leader
   leader=$(probe_swarm_leader)

@@ -1,6 +1,6 @@
 # Reads "docker service inspect". Prints the settings that a start guard overrides, so that they can be
 # restored later. The five fields are separated by semicolons:
-# - the restart delay that an earlier start guard has saved
+# - the original restart delay, if it was saved in a label when an earlier start guard was added
 # - the current restart delay
 # - the etcd mode
 # - OPTION=VALUE for each limit on retries. A start guard lifts these limits, because Swarm must retry the

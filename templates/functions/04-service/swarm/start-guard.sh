@@ -1,7 +1,7 @@
 # Adds a start guard to a lost server's Swarm service, so that its Control Plane cannot start with old etcd data. The
 # guard is a bind mount of a missing directory, which makes the task fail. Swarm keeps retrying, so the task starts as
 # soon as the recovery script on that server creates the directory. The service's original settings are saved in labels,
-# for update_and_unblock_service to restore.
+# from which update_and_unblock_service restores them.
 block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local guard="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -10,8 +10,8 @@ block_start_until_recovered() {
   local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
   settings=$(docker_retry service inspect "${service}" | jq_settings_before_guard -r)
   IFS=';' read -r saved_delay delay mode limits active_guard <<<"${settings}"
-  # Never add the same guard twice. After a second update, the task that waits for the lost server would belong to an
-  # old version of the service. Swarm would keep that task, but never schedule it.
+  # Never add the same guard twice. The service has a pending task until the lost server returns. A second update would
+  # make that task outdated, and Swarm would keep it but never start it.
   if [[ "${active_guard}" == "${guard}" ]]; then return 0; fi
   if [[ -z "${saved_delay}" ]]; then
     changes=(--label-add "plan.recovery.env=${delay}s")

@@ -1,5 +1,5 @@
 # Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader, Swarm starts
-# nothing. But Docker may still find its leader in its first 45 s, so that period also counts as `starting`.
+# nothing. But a Docker that started less than 45 s ago may still find its leader, so that also counts as `starting`.
 probe_service_start() {
   local service="$1"
   local containers replicas docker_start now state='down'

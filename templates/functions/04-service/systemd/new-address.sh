@@ -5,7 +5,7 @@ require_no_old_address_in_unit() {
   if ! has_own_address_changed; then return 0; fi
   environment=$(get_unit_property Environment)
   if [[ "${environment}" =~ PGEDGE_PEER_ADDRESSES=([^ ,\"]*) && "${BASH_REMATCH[1]}" != "${ADDRESS}" ]]; then
-    die 78 "${SERVICE} sets PGEDGE_PEER_ADDRESSES to ${BASH_REMATCH[1]}" \
+    die 78 "${SERVICE} sets PGEDGE_PEER_ADDRESSES to ${BASH_REMATCH[1]}, which is not the new address of this host" \
       "change it to ${ADDRESS} with systemctl edit ${SERVICE}, then run this script again"
   fi
 }
@@ -27,10 +27,10 @@ restart_running_instance() {
   run systemctl try-restart "patroni-${instance}"
 }
 
-# Lets the Postgres users pgedge and patroni_replicator log in from any address, still only with their certificates.
-# Edits the pg_hba rules of a patroni.yaml on standard input. Hosts may return later with new addresses, which are not
-# known yet. A database update cannot add those addresses in time, because it first waits for the replicas on those
-# hosts to connect.
+# Reads a patroni.yaml, and prints it with wider pg_hba rules. The users pgedge and patroni_replicator may then log in
+# from any address, but still only with their certificates. This is needed because hosts may return later at addresses
+# that are not known yet. The Control Plane's database update would add those addresses too late: it first waits for the
+# replicas on those hosts to connect.
 allow_new_addresses_in_pg_hba() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
 
 # Reissues an instance's certificate for a new address, because a replica verifies the address of its primary.

@@ -1,5 +1,5 @@
-# Exits unless the Postgres packages are installed. Without them, the Control Plane exits, but only after its etcd has
-# become a voting member. A cluster of two members would then lose quorum again.
+# Exits unless the Postgres packages are installed. Without them, the Control Plane would join etcd as a voting member,
+# and then exit. A cluster of two members would thus lose quorum again.
 require_postgres_packages() {
   local packages
   if ! packages=$(get_installed_packages); then

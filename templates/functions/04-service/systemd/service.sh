@@ -17,7 +17,7 @@ get_start_command() {
 
 # Exits unless systemd can load the Control Plane's unit, its configuration matches the inventory, and the Postgres
 # packages are installed.
-# The argument is the data directory or an extracted backup. A backup also contains a configuration file.
+# The argument is the data directory or an extracted backup. On a new machine, the backup's configuration is checked.
 require_service_matches_inventory() {
   local credentials_dir="$1"
   local load_state
@@ -121,5 +121,5 @@ flag_recovery_in_progress() {
 
 clear_recovery_in_progress() { run rm -f -- plan-recovery/in-progress; }
 
-# Always fails, because a systemd cluster has no Swarm nodes that could show whether another machine is up.
+# Always fails on systemd. The Swarm version of this function succeeds if the Swarm lists a host's machine as ready.
 describe_if_swarm_node_ready() { false; }

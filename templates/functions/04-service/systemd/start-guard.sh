@@ -17,12 +17,13 @@ remove_start_guard() {
   remove_drop_in plan-start-guard.sh
 }
 
-# Prints the drop-in that runs the start guard as ExecStartPre. With ExecCondition, systemd would not retry the unit.
+# Prints the systemd drop-in that runs the start guard. It avoids ExecCondition, after which systemd would not retry.
 get_start_guard_drop_in() {
   local script="/etc/systemd/system/${SERVICE}.d/plan-start-guard.sh"
   printf '[Service]\nExecStartPre=/bin/bash %s\n' "${script}"
 }
 
+# Prints the standalone script that systemd runs as the start guard, before it starts the Control Plane.
 get_start_guard_script() {
   local host
   local -a arguments=("${HOST}" "${DATA_DIR}")
@@ -68,8 +69,8 @@ get_local_cluster_id() {
 }
 
 # Succeeds if another server's cluster was recovered without this host. If that server has the same CA but a different
-# cluster ID, then one of the two clusters was restored. Its member list shows which: a restored cluster does not list
-# the lost hosts, but the old cluster still lists every server. The request needs neither quorum nor a password, so it
+# cluster ID, then one of the two clusters was restored. That server's member list shows which: a restored cluster omits
+# the lost hosts, but the old cluster lists every server. Reading the list needs neither quorum nor a password, so it
 # also works from a removed host.
 has_recovered_without() {
   local peer_url="$1" host="$2" cluster_id="$3"

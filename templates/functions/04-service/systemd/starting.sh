@@ -6,5 +6,5 @@ probe_service_start() {
   if is_one_of "${state}" active activating; then echo starting; else echo down; fi
 }
 
-# Always succeeds. Only Swarm can refuse to start a service because it lists the machine as down.
+# Does nothing on systemd. The Swarm version of this function exits if the Swarm lists this machine as down.
 require_swarm_node_up() { return 0; }

@@ -1,3 +1,4 @@
+# Wraps the real systemctl, so that every call has a time limit.
 systemctl() { with_timeout 60 systemctl "$@"; }
 
 get_unit_property() {

@@ -1,5 +1,5 @@
 # Adds a start guard to each given server's service, so that its Control Plane cannot start on old etcd data. The guard
-# is a bind mount of a missing directory, which the recovery script on that server creates later.
+# is a bind mount of a missing directory. The recovery script on that server later creates the directory.
 block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
