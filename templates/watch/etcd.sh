@@ -18,10 +18,11 @@ probe_health() {
   esac
 }
 
-# Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
+# Prints a line HOST HEALTH CLIENT_URL PEER_URL for each address of each server. Each member is probed directly, because
 # the other members still report it as active for minutes after it has lost power.
 probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
 
+# Probes the etcd member at one entry of ENDPOINTS, and prints HOST HEALTH CLIENT_URL PEER_URL.
 probe_endpoint() {
   local index="$1"
   local host mode client_url peer_url state
@@ -147,6 +148,7 @@ check_quorum() {
   fi
 }
 
+# Warns about etcd members that the inventory does not list as servers.
 check_membership() {
   if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
@@ -157,8 +159,8 @@ check_membership() {
 
 # Exports the local member's cluster ID and voting members, so that Prometheus can detect a split brain by comparing the
 # servers. This script cannot compare them itself, because the two clusters may be cut off from each other.
-# The ID alone is not enough, because --force-new-cluster keeps it, and so can a manual snapshot restore. A leader
-# election changes neither value. A member without a leader exports nothing, because it accepts no writes.
+# The ID alone is not enough, because it can survive --force-new-cluster or a manual snapshot restore. A leader election
+# changes neither value. A member without a leader exports nothing, because it accepts no writes.
 export_cluster_identity() {
   local IFS=','
   if [[ "${HEALTH["${HOST}"]:-}" != 'healthy' ]]; then return 0; fi

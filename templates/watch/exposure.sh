@@ -15,7 +15,7 @@ check_host_failure_tolerance() {
 
 check_database_failure_tolerance() {
   local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
-  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
+  local label="database=\"${database}\"" help='Whether the database has a pgBackRest repository outside its own hosts.'
   add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
   add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
   if [[ "${off_host}" == 'no' ]]; then

@@ -1,7 +1,7 @@
 # The checks of watch.sh on the local host: bundle, certificates, backups, recoveries and service configuration.
 
-# Finds out which host this is, sets HOST, and changes to its data directory. The Control Plane's generated.config.json
-# in that directory names the host's etcd user, which is host-ID.
+# Finds out which host this is, sets HOST, and changes to its data directory. The host is recognized by its etcd user
+# name, "host-" plus its ID, in the Control Plane's generated.config.json.
 enter_own_data_dir() {
   local row host data_dir config
   for row in "${ENDPOINTS[@]}"; do
@@ -28,7 +28,7 @@ get_local_endpoint() {
 }
 
 # Exports the digest of the bundle that this script came from, so that Prometheus can compare the servers. An unknown
-# digest is no cause for a warning, because this script may have been copied out of its bundle as a Nagios plugin.
+# digest causes no warning, because this script may have been copied elsewhere to serve as a Nagios plugin.
 export_bundle_digest() {
   local digest
   digest=$(get_bundle_digest) || digest='unknown'
@@ -58,7 +58,7 @@ get_earliest_expiry() {
 }
 
 # Checks when the given certificate files expire. The result is a warning within 30 days, and critical within 7.
-check_expiry() {
+check_certificate_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
   if ! expiry=$(get_earliest_expiry "$@"); then
@@ -77,7 +77,7 @@ check_expiry() {
 }
 
 check_etcd_certificates() {
-  check_expiry etcd certificate certificates/*.crt
+  check_certificate_expiry etcd certificate certificates/*.crt
 }
 
 # Checks when the API's certificates expire. The inventory has no path for the server certificate, so that certificate
@@ -85,7 +85,7 @@ check_etcd_certificates() {
 check_api_certificates() {
   local ca="$1" certificate="$2" key="$3" row url handshake
   if [[ "${HEALTH["${HOST}"]:-}" == 'down' ]]; then
-    check_expiry API api_certificate "${ca}" "${certificate}"
+    check_certificate_expiry API api_certificate "${ca}" "${certificate}"
     return
   fi
   row=$(get_local_endpoint)
@@ -93,10 +93,10 @@ check_api_certificates() {
   handshake=$(with_timeout 10 openssl s_client -connect "${url#https://}" -cert "${certificate}" -key "${key}" \
     </dev/null 2>&1)
   if [[ "${handshake}" == *'-----END CERTIFICATE-----'* ]]; then
-    check_expiry API api_certificate "${ca}" "${certificate}" <(printf '%s\n' "${handshake}")
+    check_certificate_expiry API api_certificate "${ca}" "${certificate}" <(printf '%s\n' "${handshake}")
   else
     add_check_result "${UNKNOWN}" "could not read the certificate of ${url}"
-    check_expiry API api_certificate "${ca}" "${certificate}"
+    check_certificate_expiry API api_certificate "${ca}" "${certificate}"
   fi
 }
 
@@ -115,7 +115,7 @@ get_status_field() {
 
 # Warns if an event, such as the last backup, is missing or too old. A timestamp in the future also causes a warning,
 # because it would keep looking recent.
-check_age() {
+check_event_is_recent() {
   local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
   if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
     add_check_result "${WARNING}" "no ${subject} found"
@@ -135,6 +135,7 @@ check_age() {
   add_check_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
 }
 
+# Warns if this host's last backup is missing, incomplete or too old.
 check_backup() {
   local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
   if ! is_file_system_responding plan-recovery/snapshots; then
@@ -159,7 +160,7 @@ check_backup() {
     add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
       "${problem}"
   fi
-  check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+  check_event_is_recent backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
 # Checks the age of the last off-host copy of the backup. The time comes from plan-recovery/off-host-copy. If other
@@ -167,7 +168,7 @@ check_backup() {
 check_off_host_copy() {
   local timestamp
   if timestamp=$(get_status_field off-host-copy time); then
-    check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+    check_event_is_recent 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
   else
     add_check_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
   fi
@@ -225,10 +226,11 @@ check_nodes_closed_to_clients() {
   fi
 }
 
+# Warns if the last rehearsal on this host has failed, or if there has been none for 14 days.
 check_rehearsal() {
   local timestamp result
   timestamp=$(get_status_field rehearsal time)
-  check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
+  check_event_is_recent rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
   if [[ -z "${timestamp}" ]]; then return 0; fi
   result=$(get_status_field rehearsal result)
   add_boolean_metric rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'

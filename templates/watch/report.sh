@@ -1,11 +1,13 @@
 # Collecting and printing the results of watch.sh.
 
+# Ends watch.sh with the Nagios status UNKNOWN, and prints the reason.
 exit_unknown() {
   local message="$1"
   echo "UNKNOWN: ${message}"
   exit "${UNKNOWN}"
 }
 
+# Adds a message to watch.sh's status line, under a Nagios status such as OK or WARNING.
 add_check_result() {
   local status="$1" message="$2"
   MESSAGES[status]+="${message}; "
@@ -55,6 +57,7 @@ print_status_line() {
   exit "${worst}"
 }
 
+# Prints a number with its noun, such as "1 day" or "3 days".
 format_count() {
   local count="$1" noun="$2"
   if ((count == 1)); then

@@ -104,13 +104,13 @@ get_snapshot_voters() {
     | sed -n 's/.*"name":"\(.*\)"/\1/p' | sort -u
 }
 
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+# Verifies a bare etcd snapshot or a copy of etcd's database file, and describes it in a new manifest.json.
 open_snapshot() {
   local file="$1" directory="$2" size created facts voters
   size=$(get_file_size "${file}")
   created=$(get_modification_time "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified first,
-  # because a damaged page can make etcdutl use all the memory that it can get.
+  # etcd's database file consists of whole pages, and a saved snapshot adds a 32-byte checksum. The checksum is verified
+  # first, because a damaged page can make etcdutl use all the memory that it can get.
   if ((size % 512 == 32)); then
     has_valid_snapshot_checksum "${file}" || reject_backup "${file}" 'is damaged: its checksum does not match'
   elif ((size == 0 || size % 512 != 0)); then
@@ -123,7 +123,7 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Runs a tar command or pipeline. Fails if tar finds that the archive is malformed, truncated or lacks a requested file.
+# Runs the given tar command. Fails if tar reports a malformed or truncated archive, or a missing file.
 is_tar_archive_readable() {
   local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
   is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
@@ -168,8 +168,8 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # Verify the snapshot, unless it is large and --apply or --skip-snapshot is given. With --apply, extract_snapshot
-  # verifies the snapshot before anything is stopped, so a check here would read it twice.
+  # Verify the snapshot. With --apply or --skip-snapshot, a large snapshot is skipped to save time. With --apply,
+  # extract_snapshot still verifies it before anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}${OPTIONS['--skip-snapshot']:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -190,9 +190,9 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# After a failed read of an archive, finds out whether the archive is to blame. The cause may instead be the
-# destination, such as a full disk, so this reads the archive again without writing anything. Exits if the second read
-# fails too. Otherwise returns the status of the first failure.
+# After an extraction has failed, finds out whether the archive is damaged. The cause may instead be a full disk, so
+# this function reads the archive again without writing anything. Exits if the second read fails too. Otherwise returns
+# the status of the first failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_backup_decodable "${file}" "${directory}" \
@@ -205,6 +205,7 @@ reject_if_truncated() {
 # Reads the snapshot in an archive and discards it, to test whether the archive is readable.
 read_and_discard_snapshot() { stream_snapshot "$@" >/dev/null; }
 
+# Exits unless the given checksum of a backup's etcd snapshot matches the backup's manifest.
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
   local expected

@@ -66,8 +66,8 @@ decode_backup() {
   fi
 }
 
-# Succeeds if the result of age or a decompressor says something about the backup: it is intact, it is damaged, or the
-# key is wrong. Fails for an unrelated error, such as a lack of memory.
+# Succeeds if age or a decompressor has reached a verdict on the backup: intact, damaged or wrong key. Fails if the
+# program stopped for an unrelated reason, such as a lack of memory.
 is_decoder_result_conclusive() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'

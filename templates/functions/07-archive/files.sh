@@ -1,9 +1,10 @@
 # Finds the files that the Control Plane needs outside its data directory, such as TLS certificates. They are taken from
 # this machine, or else from this host's backup archive.
 
-# Tells the scripts where a backup has been extracted. If this machine lacks a file, they then take it from there.
+# Remembers the directory of an extracted backup, as the fallback for any file that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
+# Succeeds if a backup archive has been extracted, and can supply files that this machine lacks.
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
 # Makes the later checks behave as on a new machine: they ignore this machine's files, and use only the backup's.
@@ -49,7 +50,7 @@ get_backup_metadata() {
 require_valid_api_certificates() {
   local installed paths path file
   if ! installed=$(list_tls_files); then
-    warn "could not list the TLS files of ${SERVICE}, so this checks only the TLS files listed in the inventory or the backup"
+    warn "could not list the TLS files of ${SERVICE}, so the script checks only the TLS files listed in the inventory or the backup"
     installed=''
   fi
   paths=$(
@@ -102,8 +103,8 @@ install_archived_files() {
 }
 
 # Checks that the API's certificate covers this host's new address. The scripts cannot reissue the certificate, because
-# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So this exits if
-# some file covers the old address and no file covers the new address.
+# only the operator's CA can sign it. It is not known which of the TLS files is the server certificate. So the check
+# fails if some file covers the old address and no file covers the new address.
 require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''

@@ -70,7 +70,7 @@ require_off_host_target() {
   if [[ -n "${credentials_reminder}" ]]; then info "${credentials_reminder}"; fi
 }
 
-# Prints a reminder that a remote backup target is accessed with root's credentials, not with those of the sudo user.
+# Prints a reminder that rsync or rclone logs in to the backup target with root's credentials, not the operator's.
 describe_backup_target_login() {
   local program="$1" target="$2"
   local login="${target%%:*}"

@@ -38,7 +38,7 @@ require_compatible_version() {
   fi
 }
 
-# Reports that the Control Plane may upgrade the etcd data: as a warning with --allow-upgrade, and otherwise by exiting.
+# Exits because a newer Control Plane may upgrade the etcd data. With --allow-upgrade, it only warns.
 require_allow_upgrade_option() {
   local expected="$1" problem="$2"
   local alternative='To upgrade instead, add --allow-upgrade'

@@ -43,7 +43,7 @@ require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the files of a Swarm" \
       "systemctl restart docker, then run this script again. If Docker still reports no Swarm, rename ${docker_root}/swarm. This script then creates a new Swarm"
   fi
 }
@@ -110,9 +110,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A closed port is not proof enough,
-# because a manager that is just starting has not opened its port yet. Forcing a new Swarm cluster by mistake would
-# restart containers for nothing.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. Both are checked, because a manager that
+# is just starting looks unreachable. Forcing a new Swarm cluster by mistake would restart containers for nothing.
 needs_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
@@ -175,13 +174,13 @@ require_no_other_recovery_in_swarm() {
     | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
   if [[ -n "${recoveries}" ]]; then
     die 78 "another host of this Swarm is being recovered: ${recoveries}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+      'finish the recovery on that host; if it is already over: docker node update --label-rm plan.recovery NODE'
   fi
 }
 
-# Prints which of the given servers is already being used as a recovery host, or nothing. Normally, the label
-# plan.recovery on its Swarm node shows that. For a minute after "docker swarm init --force-new-cluster", though, the
-# other managers are demoted and cannot read labels. The recovery host is then recognized by its open manager port.
+# Prints which of the given servers is already a recovery host, or nothing. Normally, that server's Swarm node has the
+# label plan.recovery. But --force-new-cluster demotes the other managers for a minute, so they cannot read labels.
+# During that minute, the recovery host is recognized by its open manager port.
 find_active_recovery_host() {
   local stopped="$1"
   local state host address
@@ -297,8 +296,8 @@ probe_overlay_networking() {
 }
 
 # Shuts down each Postgres on this host cleanly, to avoid crash recovery. Otherwise Postgres is usually killed: after
-# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping the
-# containers early also lets Swarm's restart delay pass during phases 2 to 4.
+# --force-new-cluster, Docker gives a container 10 s to stop, and Patroni hangs that long without etcd. Stopping them
+# early also saves time: Swarm's delay before restarting a container then overlaps with phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)

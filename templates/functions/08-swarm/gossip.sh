@@ -1,9 +1,9 @@
 # Works around a side effect of "docker swarm init --force-new-cluster", which can cut this host's databases off from
 # those on other hosts for up to 90 s.
 #
-# That command restarts Docker's network agent, which announces by gossip that it is leaving. After that announcement,
-# the other Swarm nodes try to reconnect only once a minute. Without it, they try every second. So these functions block
-# the announcement with a temporary routing rule.
+# That command restarts Docker's network agent, which announces over Swarm's gossip protocol that it is leaving.
+# After that announcement, the other Swarm nodes try to reconnect only once a minute. Without it, they try every second.
+# So these functions block the announcement with a temporary routing rule.
 
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.

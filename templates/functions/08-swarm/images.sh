@@ -13,9 +13,9 @@ probe_control_plane_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Tags the Control Plane's image on this machine, so that its service can start without a registry. Such a service asks
-# for NAME:TAG, but Docker knows an image that Swarm has pulled only by its digest. A failure only causes a warning,
-# because most hosts have a registry.
+# Tags the Control Plane's image on this machine, so that its service can start without a registry. The service then
+# asks for NAME:TAG, but Swarm's pull has left the image with only a digest. A failure only causes a warning, because
+# most hosts have a registry.
 tag_own_image() {
   local image
   if image=$(retry_once probe_control_plane_image); then
@@ -95,7 +95,7 @@ fetch_images() {
     if ! is_in_registry "${image}" 5; then
       warn "no registry serves ${image} here, and the Control Plane needs a registry to add an instance. Run serve-images.sh: see no-registry.md"
     elif has_docker_image_pulls_disabled && ! has_image "${image}"; then
-      warn "Docker on this machine is set never to pull images for Swarm. Before database instances are added here, run: docker pull ${image}"
+      warn "Docker on this machine is configured not to pull images for Swarm services. Before database instances are added here, run: docker pull ${image}"
     fi
   done
 }

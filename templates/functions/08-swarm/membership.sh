@@ -20,7 +20,7 @@ assess_swarm_membership() {
 
 # Prints whether this machine is in the recovery host's Swarm: `member NODE_ID`, `foreign` (another Swarm), `none`, or
 # Docker's own state if that is unclear. Compares node IDs, because Swarm and etcd may use different addresses.
-# While Docker reconnects, its list of managers may lack the recovery host, so that alone never counts as `foreign`.
+# A list of managers without the recovery host does not prove `foreign`, because Docker may still be reconnecting.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -63,8 +63,8 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# The operator may paste Docker's whole join command. Its address then goes into SWARM_MANAGER, because the Swarm may
-# use a different network or port than the script assumes.
+# The operator may paste Docker's whole join command. The address in that command goes into SWARM_MANAGER, because the
+# Swarm may use a different network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -139,7 +139,7 @@ join_swarm() {
 # machine listens on the same port as the manager.
 build_join_request() {
   local address='' listen_address port data_path_address
-  # Without an address, Docker advertises the one from which it reaches the manager.
+  # If `address` stays empty, Docker advertises the local address from which it reaches the manager.
   if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
   port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
   listen_address=$(get_saved_address_if_local listenAddress)
@@ -150,8 +150,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# Demotes this machine to a worker before it leaves the Swarm because of a new address. A manager that leaves without
-# being demoted still counts towards the quorum, and this machine may be a manager of the recovered Swarm.
+# If this machine's address has changed, demotes it to a worker before it leaves the Swarm. It may be a manager of the
+# recovered Swarm, and a manager that simply leaves still counts towards the quorum.
 demote_own_swarm_manager() {
   local node state
   has_own_address_changed || return 0
@@ -166,6 +166,7 @@ demote_own_swarm_manager() {
     "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
 }
 
+# Prints `manager` if this machine is a Swarm manager, and otherwise `other`.
 probe_manager_role() {
   docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
@@ -179,7 +180,7 @@ is_new_swarm_node() {
 }
 
 wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager in the Swarm of ${RECOVERY_HOST}" \
     "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_swarm_node
 }
 
@@ -201,9 +202,8 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. A leader
-# alone would not prove that: the old managers may have elected their own leader, and then show the recovery host as
-# down.
+# Prints the state of the recovery host's Swarm node, to tell whether this machine is in the recovered Swarm. Seeing a
+# leader is no proof, because the old managers may have elected their own. Their Swarm shows the recovery host as down.
 probe_recovery_swarm_node() {
   local node
   node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return

@@ -1,10 +1,11 @@
+# Prints the ID of the Swarm task that should currently be running for a service.
 get_running_task() {
   local service="$1"
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Restarts the Control Plane on each client host where it has been running since before the restore. Since Control Plane
-# 0.8, a client host that kept running through a restore receives no more work.
+# Restarts the Control Plane of each client host that kept running during the etcd restore. In Control Plane 0.8 and
+# later, such a host receives no more work until it restarts.
 restart_stale_clients() {
   local restored deployed host task created_at created
   if ! has_marker_file started; then return; fi
@@ -20,7 +21,7 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts whose Control Plane still needs a restart, with this host last. It selects:
+# Sets RESTARTS to the hosts whose Control Plane still needs a restart, this host last. The restart policy decides:
 #   - Under every policy, each server that still has its start guard. Swarm cannot remove that mount without a restart.
 #   - Under all-at-once, every host that has not been restarted yet.
 #   - Under rolling, also this host, but only if a server of the old cluster has rejoined.

@@ -38,6 +38,7 @@ get_archived_swarm_settings() {
     || warn "could not read the Swarm's settings from ${archive}; continuing without them"
 }
 
+# Prints one value from SWARM_SETTINGS, selected by a jq filter.
 get_swarm_setting() {
   local filter="$1"
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
@@ -82,8 +83,8 @@ list_new_swarm_options() {
   jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
 }
 
-# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
-# among several interfaces by itself.
+# If this machine is behind NAT, prints the local address that corresponds to the given public address. Docker must be
+# told to listen there, because it refuses to choose among several interfaces.
 get_address_behind_nat() {
   local address="$1"
   if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
@@ -94,6 +95,7 @@ join_host_port() {
   if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
 }
 
+# Tells the operator which options a new Swarm would be created with, and which settings it would lose.
 report_new_swarm_settings() {
   local options lost
   options=$(list_new_swarm_options)

@@ -1,6 +1,7 @@
 # Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
 # the rehearsal (the scheduled test restore of a backup).
 
+# Exits unless the stack file is valid, and everything that it needs is available: files, mounts and the image.
 require_deployable_stack() {
   local file="$1"
   local fix stack services paths path environment
@@ -21,10 +22,10 @@ require_deployable_stack() {
   done <<<"${paths}"
   require_valid_stack_syntax "${file}" "${paths}" "${fix}"
   require_external_resources_exist "${stack}"
-  require_mount_sources "${stack}"
+  require_bind_mounts_exist "${stack}"
   environment=$(list_stack_environment "${stack}")
   require_stack_env_matches_inventory "${environment}" "${fix}"
-  require_stack_image "${stack}"
+  require_usable_stack_image "${stack}"
 }
 
 # Exits if Docker rejects the stack file. The check is skipped before Docker 23, which lacks "stack config". It is also
@@ -43,8 +44,8 @@ require_valid_stack_syntax() {
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# Exits if the stack file uses an external secret, config or network that does not exist. Such objects are stored in the
-# Swarm itself, so a new Swarm lacks them.
+# Exits if the stack file uses an external secret, config or network that does not exist. Those objects are stored in
+# the Swarm itself, so a new Swarm lacks them.
 require_external_resources_exist() {
   local stack="$1"
   local objects kind name
@@ -60,7 +61,7 @@ require_external_resources_exist() {
 
 # Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm cannot start a task
 # whose mount source is missing.
-require_mount_sources() {
+require_bind_mounts_exist() {
   local stack="$1"
   local paths path directories
   paths=$(list_stack_mounts "${stack}")
@@ -101,7 +102,7 @@ require_stack_env_matches_inventory() {
 
 # Checks that the Control Plane image in the stack file fits the backup's version, and is available here or in a
 # registry.
-require_stack_image() {
+require_usable_stack_image() {
   local stack="$1"
   local image running tag local_image
   image=$(get_stack_image "${stack}")
@@ -131,8 +132,8 @@ require_stack_image() {
 }
 
 # Exits unless this machine's host name satisfies the placement constraints of the Control Plane's service.
-# Docker shows the constraints only while the Swarm has a leader. Checking after --force-new-cluster is too late,
-# because the databases are down by then. So without a leader, this exits only if both of these signs agree:
+# Docker shows the constraints only while the Swarm has a leader, but waiting for --force-new-cluster would prolong the
+# databases' outage. So without a leader, the check fails only if both of these signs point to a renamed machine:
 #   - The last container had a different host name. That alone could come from "hostname:" in the stack file.
 #   - The stack file requires that former name. That alone could mean that the file is outdated.
 require_unchanged_host_name() {

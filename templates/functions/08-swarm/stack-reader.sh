@@ -1,6 +1,5 @@
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". YAML that this
-# parser does not understand never blocks a recovery, because the checks object only to values that the parser has
-# found.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The parser may
+# miss values in unusual YAML. That never blocks a recovery, because only the values that it finds are checked.
 
 # Flattens a stack file into one line per value: a path such as /services/host-1/image, a tab, and the value. All items
 # of a list have the same path. YAML aliases are resolved, and each variable is replaced with its default.
@@ -94,7 +93,8 @@ get_stack_image() {
   get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
 }
 
-# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+# Converts each path on standard input to an absolute path. Relative paths start at the directory of the deployed stack
+# file.
 resolve_stack_paths() {
   local path
   while IFS= read -r path; do

@@ -1,3 +1,4 @@
+# Exits unless there is a Docker stack file that can be deployed. The argument `reason` says why one is needed.
 require_usable_stack_file() {
   local reason="$1"
   find_stack_source "${STACK_PATH}"
@@ -7,8 +8,8 @@ require_usable_stack_file() {
   require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the path of a Docker stack file. Prefers the file on this machine, then the copy in the backup
-# that is being restored, then the copy in the newest local backup that has one.
+# Sets STACK_SOURCE to the path of a Docker stack file. Looks on this machine first, then in the backup that is being
+# restored, and then in the local backups, newest first.
 find_stack_source() {
   local file="$1"
   local backups backup
@@ -74,8 +75,8 @@ pull_missing_image() {
   fi
 }
 
-# Deploys without resolving images, because there may be no registry. The command runs in the stack file's directory, so
-# that relative paths in the file work.
+# Deploys the stack without looking up its images in a registry, because there may be no registry. The command runs in
+# the stack file's directory, so that relative paths in the file work.
 deploy_stack() (
   local file="$1"
   local text
@@ -103,11 +104,11 @@ get_service_node_constraints() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
-# Saves the Swarm node to which each service is pinned, so that later changes can be reported to the operator.
+# Saves each service's node.id constraint, so that the operator can later be told which constraints have changed.
 save_service_node_constraints() {
   local pins=''
   if has_marker_file pins; then return; fi
-  # Save no constraints for a newly created Swarm, because none of its node IDs can be in the operator's stack file.
+  # A new Swarm has only new node IDs, so save an empty list. Every constraint is then reported as changed.
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
@@ -180,8 +181,8 @@ warn_about_outdated_stack_file() {
 }
 
 # Prints a deploy command with "--resolve-image never", so that each service keeps its current image. A plain deploy
-# looks up each image in the registry again. That removes the image's digest if no registry answers, and changes the
-# digest with a substitute registry. The hosts have no image of the resulting name, so their Control Planes would stop.
+# asks the registry for each image's digest again. Without a registry the digest is dropped, and a substitute registry
+# gives a different digest. Either way, the service would name an image that its host lacks, and would stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"

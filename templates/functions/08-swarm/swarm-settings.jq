@@ -1,6 +1,8 @@
 # Prints the settings of the Swarm, such as its ports and address pool. The inputs are "docker info" and the
 # local docker-state.json, because each can be incomplete. "docker info" has the cluster-wide settings only on
 # a manager with a leader. docker-state.json has some of them only on the node that created the Swarm.
+
+# Splits ADDRESS:PORT into an object.
 def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
 
 input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster

@@ -33,6 +33,7 @@ shut_down_temporary_etcd() {
   fi
 }
 
+# Prints whether a process is `running` or has `exited`.
 probe_process() {
   local pid="$1"
   if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
@@ -77,8 +78,8 @@ skip_newest_raft_snapshot() {
   run mv -- "${newest}" "${newest}.aside"
 }
 
-# Exits if the Control Plane's host records in the temporary etcd include a server that the inventory lacks. The
-# preflight checks cannot find such a server while this host's etcd is down.
+# Exits if the Control Plane knows a server that the inventory lacks. The list of hosts comes from the temporary etcd,
+# because the preflight checks cannot read it while this host's etcd is down.
 require_etcd_servers_in_inventory() {
   local root keys key host mode
   root=$(get_etcd_key_prefix)
@@ -94,8 +95,8 @@ require_etcd_servers_in_inventory() {
 }
 
 # Exits if etcd has raised a CORRUPT alarm about this host's data. The check must come before the restore, which changes
-# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID casts doubt on
-# every server equally, so the operator may override it with --from.
+# the member ID that the alarm refers to. Phase 3 then disarms all alarms. An alarm without a member ID could be about
+# any server, so the operator may override it with --from.
 require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -113,6 +114,7 @@ require_no_local_corrupt_alarm() {
   fi
 }
 
+# Tells the operator that the restore loses any etcd change after the given revision.
 report_possible_etcd_data_loss() {
   local revision="$1"
   local discarded
@@ -120,14 +122,14 @@ report_possible_etcd_data_loss() {
   report_data_loss 'At risk' "any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
 }
 
-# Exits if etcd/ has advanced since it was copied. That happens if the cluster briefly regains quorum before the Control
-# Plane is stopped.
+# Exits if etcd/ has gained new revisions since phase 1 copied it. That happens if the cluster briefly regains quorum
+# before the Control Plane is stopped.
 require_snapshot_up_to_date() {
   local digest revision
   digest=$(get_data_digest etcd)
   if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
   if ! revision=$(get_snapshot_revision etcd/member/snap/db); then
-    die 75 'could not read whether etcd/ has advanced since it was copied' 'run this script again'
+    die 75 'could not tell whether the data in etcd/ has changed since it was copied' 'run this script again'
   fi
   if ((revision > $(<"${RUN_DIR}/revision"))); then exit_for_stale_plan "etcd/ has advanced to revision ${revision}"; fi
 }

@@ -1,4 +1,4 @@
-# Restores the snapshot into RUN_DIR/new. That directory gets its name only once the data is complete and on disk.
+# Restores the snapshot into RUN_DIR/new. It works in a temporary directory, so `new` never has incomplete data.
 stage_restored_data() {
   local -a restore_options=("$@")
   local staging="${RUN_DIR}/half"

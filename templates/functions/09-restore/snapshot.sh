@@ -18,8 +18,8 @@ prepare_snapshot() {
     run_rare_step from-backup take-backup
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # Let a restore in this script skip the checksum if it has just been computed. That is the case for a snapshot of this
-  # host's data, and for a snapshot from an archive.
+  # A snapshot of this host's data, or from an archive, has just had its checksum computed. So a restore later in this
+  # script need not verify the snapshot again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
@@ -39,6 +39,7 @@ prepare_snapshot() {
   run write_file "${RUN_DIR}/source" <<<"${origin}"
 }
 
+# Deletes the temporary copies of etcd's data that phases 1 and 2 make.
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
 # Prints the revision, creation time and path of each local backup that the restore plan lists.
@@ -56,8 +57,8 @@ die_of_unusable_data() {
 }
 
 # Refuses a restored backup if etcd had raised a CORRUPT alarm about the member that was backed up. The check waits
-# until phase 3, because only a running etcd can list alarms. Bare snapshots and archives of earlier releases do not
-# record their member, so for them every CORRUPT alarm counts.
+# until phase 3, because only a running etcd can list alarms. If the backup does not name its member, every CORRUPT
+# alarm counts. That applies to bare snapshots, and to archives of earlier releases.
 require_restored_backup_not_corrupt() {
   local alarms="$1"
   local source member=''

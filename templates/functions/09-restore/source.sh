@@ -57,8 +57,8 @@ select_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# Exits if another server's etcd is running, so that the operator is not told to restore a backup here. That server has
-# newer data, and may already have been recovered. Without certificates, this machine can only test for open peer ports.
+# Exits if another server's etcd is running. That server has newer data than any backup, and may already have been
+# recovered, so no backup should be restored here. Without certificates, this machine can only test for open peer ports.
 require_no_other_etcd_running() {
   local host listening
   local -a peer_urls=()
@@ -72,8 +72,8 @@ require_no_other_etcd_running() {
   done
 }
 
-# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. If quorum is
-# then lost again, this host's data is newer than the snapshot that the inventory names.
+# Succeeds if an earlier recovery with this bundle has started the Control Plane and was not rolled back. The snapshot
+# that the inventory names is then older than this host's data, and is no longer used.
 has_earlier_recovery_started_cluster() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
@@ -84,7 +84,7 @@ has_earlier_recovery_started_cluster() {
   return 1
 }
 
-# Exits if --from names different data than phase 2 has already restored.
+# Exits if phase 2 has already restored data, and --from now asks for something else.
 require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
@@ -173,8 +173,8 @@ require_usable_restore_source() {
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_usable_local_etcd_data
     LOCAL_BACKUPS=$(list_backups_by_revision)
-    # The revision to restore may still be unknown. Phase 1 then compares it with the other servers and the backups,
-    # before anything is stopped.
+    # The revision of this host's data may still be unknown. In that case, phase 1 compares it with the other servers
+    # and the backups, before anything is stopped.
     if [[ -n "${BACKUP_FILE}" ]]; then
       own_revision=$(get_own_revision)
       if ((BACKUP_REVISION > ${own_revision:-0})); then require_installed_version_fits_backup; fi

@@ -2,8 +2,8 @@
 # have already failed, and $voters the voting members. Adds two fields to the input:
 #   readOnly   the smallest set of failures that stops all writes
 #   lastCopy   the smallest set of failures that destroys the last copy of the data
-# A database stops accepting writes in two cases. Either it loses every instance, or etcd loses quorum and
-# every node without replicas is lost too. (Without etcd, only nodes without replicas accept writes.)
+# A database stops accepting writes if it loses every instance. Without etcd, only nodes without replicas
+# accept writes. So writes also stop if etcd loses quorum and all of those nodes are lost.
 include "natural-order";
 
 # Describes a set of failed hosts, as a count and in words. The set has every host in $hosts, and a number
@@ -13,6 +13,7 @@ def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
   words: ([($hosts | select(length > 0) | join(", ")),
     ($among | select($more > 0) | if $more < length then "any \($more) of " else "" end + join(", "))]
     | if length == 0 then "already" else join(" and ") end)};
+# Describes the fewest host failures that lose quorum, given that the hosts in $also fail too.
 def quorum_loss($also): ($voters - $down - $also | unique_names) as $rest
   | loss($also; ($rest | length) - ($voters | length / 2 | floor); $rest);
 

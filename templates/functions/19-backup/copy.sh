@@ -54,6 +54,7 @@ copy_off_host() {
     | run write_file plan-recovery/off-host-copy
 }
 
+# Copies a backup to one off-host target. On failure, explains why and returns 1.
 try_off_host_copy() {
   local program="$1" file="$2" target="$3" proxy="$4"
   local problem
@@ -63,7 +64,7 @@ try_off_host_copy() {
     run rm -f -- plan-recovery/off-host-copy || abort # earlier releases recorded such a copy as off-host
     return 1
   fi
-  if ! try_transfer "$@"; then
+  if ! try_copy_with_rsync_or_rclone "$@"; then
     explain_failed_copy "${program}" "${target}" || abort
     return 1
   fi
@@ -83,7 +84,7 @@ explain_failed_copy() {
 }
 
 # Copies a file into a directory with rsync or rclone. Either the file or the directory may be remote.
-try_transfer() {
+try_copy_with_rsync_or_rclone() {
   local program="$1" file="$2" directory="$3" proxy="$4"
   local status=0 output
   if [[ "${program}" == 'rsync' ]]; then
@@ -111,6 +112,7 @@ copy_with_rsync() {
   return "${status}"
 }
 
+# Runs rsync with time limits, and without SSH prompts.
 call_rsync() {
   with_timeout "${DEADLINE_TRANSFER}" rsync --no-motd --timeout "$((600 * ${WAIT_FACTOR:-1}))" --rsh 'ssh -oBatchMode=yes' "$@"
 }
@@ -140,9 +142,9 @@ verify_off_host_copy() {
   remove_rehearsal_data
   run mkdir -p -- "${fetched}"
   # Change: ${program} ... ${target}<backup> ${RUN_DIR}/copy/
-  try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" || status=$?
+  try_copy_with_rsync_or_rclone "${program}" "${target}${name}" "${fetched}/" "${proxy}" || status=$?
   if ((status != 0)) && is_write_only_target "${program}" "${name}"; then
-    warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Check it regularly by downloading ${name} with credentials that can read"
+    warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read it back. Check the copy regularly by downloading ${name} with credentials that can read"
   elif ! has_expected_outcome "${not_found}" "${status}" "$(<"${SCRATCH}/output")"; then
     die 75 "could not read the copy of ${BACKUP_FILE} back from ${target}" \
       "correct the cause that ${program} reports above, then run this script again"

@@ -12,7 +12,7 @@ require_live_etcd() {
 }
 
 # Exits unless there is room for a backup, which briefly needs two copies of the etcd database. If backups share a disk
-# with etcd's data, this also reserves room for the three copies that a recovery needs.
+# with etcd's data, there must also be room for the three copies that a recovery needs.
 require_backup_space() {
   local directory="${DATA_DIR}/plan-recovery/snapshots"
   local devices size available
@@ -105,12 +105,12 @@ create_backup() {
   if [[ -z "${BACKUP_FILE:-}" ]]; then BACKUP_FILE=$(get_next_archive_path); fi
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
   run flush_to_disk "${BACKUP_FILE%/*}"
-  record_backup "${SCRATCH}/contents/manifest.json"
+  write_backup_status_file "${SCRATCH}/contents/manifest.json"
   remove_partial_backup
   info "Saved: ${BACKUP_FILE}"
 }
 
-# Refuses to back up an etcd member that may be corrupt. Only etcd's alarm shows that: the checksums are still valid.
+# Refuses to back up an etcd member that may be corrupt. Such data has valid checksums, so this checks etcd's alarms.
 require_member_not_corrupt() {
   local member="$1"
   local alarms
@@ -130,12 +130,14 @@ has_background_checksum_passed() {
   return 1
 }
 
+# Exits because the backup that is being written has failed verification.
 reject_new_backup() {
   local problem="$1"
   die 1 "the new backup failed verification and was discarded: ${problem}" \
     'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
 }
 
+# Adds an item to MISSING, the list of what the new backup should contain but does not.
 record_missing_backup_item() {
   local item="$1"
   MISSING+="${MISSING:+; }${item}"
@@ -227,7 +229,7 @@ get_next_archive_path() {
 }
 
 # Saves the time, file name, revision and completeness of the new backup in plan-recovery/backup, which watch.sh reads.
-record_backup() {
+write_backup_status_file() {
   local manifest="$1"
   local record
   record=$(jq -r --arg file "${BACKUP_FILE}" '"time \(.created)", "file \($file)", "revision \(.revision)",
@@ -235,6 +237,7 @@ record_backup() {
   run write_file plan-recovery/backup <<<"${record}"
 }
 
+# Exits if the backup lacks anything. The argument lists what is missing.
 require_complete_backup() {
   local missing="$1"
   local backup_command

@@ -21,11 +21,11 @@ list_failure_impact() {
   fi
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
   voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
-  describe_last_off_host_copy 'etcd' | assess_tolerable_failures "${down}" "${voters}"
+  describe_quorum_table_row 'etcd' | assess_tolerable_failures "${down}" "${voters}"
   assess_orchestrator_fault_tolerance "${down}" "${hosts}"
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" == /databases/* ]]; then
-      describe_database "${key##*/}" | assess_tolerable_failures "${down}" "${voters}"
+      describe_database_placement "${key##*/}" | assess_tolerable_failures "${down}" "${voters}"
     fi
   done
 }
@@ -38,7 +38,7 @@ assess_tolerable_failures() {
 
 # Prints the row for etcd or the orchestrator in the fault tolerance table, as JSON. The field `age` is the time since
 # this host last copied a backup to an off-host target.
-describe_last_off_host_copy() {
+describe_quorum_table_row() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'
   if [[ -e plan-recovery/off-host-copy ]]; then
@@ -52,12 +52,12 @@ describe_last_off_host_copy() {
 }
 
 # Prints the row for a database in the fault tolerance table, as JSON, with the hosts of each of its nodes.
-describe_database() {
+describe_database_placement() {
   local database="$1"
   local entry repository age='none'
   if ! entry=$(api_request 15 -f "${API_URL}/v1/databases/${database}" \
     | jq -nce 'input | select(.spec.nodes)' 2>/dev/null); then
-    warn "database ${database} is missing from the table, because its description could not be read from the API at ${API_URL}"
+    warn "database ${database} is left out of the fault tolerance table, because its description could not be read from the API at ${API_URL}"
     return
   fi
   repository=$(find_off_host_repository "${entry}")

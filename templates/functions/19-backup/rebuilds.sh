@@ -1,5 +1,5 @@
-# Checks, as part of the rehearsal, that a lost database node could be rebuilt as a copy of another node. A problem only
-# causes a warning, because the Control Plane can be recovered regardless.
+# Checks, as part of the rehearsal, that a lost database node could be rebuilt as a copy of another node. A problem
+# causes only a warning, because the Control Plane can still be recovered.
 
 # Checks for each database whether a lost node could be rebuilt. Sets UNREBUILDABLE to the databases that fail the
 # check, and MAYBE_UNREBUILDABLE to the uncertain cases. Saves the number of problems in each database for watch.sh.
@@ -34,8 +34,8 @@ check_nodes_can_be_rebuilt() {
   printf '%s' "${figures}" | run write_file plan-recovery/obstacles
 }
 
-# Prints the problems that could prevent copying a lost node of a database from the remaining nodes. Fails if the
-# database cannot be examined. get_node_copy_blockers describes the output.
+# Prints the problems that could prevent rebuilding a lost database node from the remaining nodes. Fails if the database
+# cannot be examined. get_node_copy_blockers describes the output.
 get_node_rebuild_blockers() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors

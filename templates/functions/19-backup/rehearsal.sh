@@ -1,4 +1,4 @@
-# The rehearsal is a restore test: it restores the newest archive in a separate directory, and compares the result with
+# The rehearsal is a test restore: it restores the newest archive in a separate directory, and compares the result with
 # the running cluster.
 
 # Exits unless no other backup or rehearsal is running here.
@@ -31,6 +31,7 @@ end_rehearsal() {
   end_rehearsal_report "${status}" "${now}"
 }
 
+# Exits with an error about the backup that is being rehearsed, and advises taking a new backup.
 fail_rehearsal() {
   local problem="$1"
   local backup_command
@@ -107,6 +108,7 @@ rehearse_off_host_copy() {
   fi
 }
 
+# Checks that the operator's private key decrypts the backup, and adds that check to the rehearsal's report.
 rehearse_decryption() {
   verify_backup_decryption_key
   add_completed_check "The operator's private key decrypts the encrypted backup."
@@ -151,10 +153,11 @@ restore_backup_to_temporary_etcd() {
   add_completed_check "The backup was restored into a temporary directory, and etcd started on it, in ${RESTORE_SECONDS} s."
 }
 
+# Exits unless the restored etcd is a cluster of one, with every host and database of the running cluster.
 compare_restore_with_live_cluster() {
   local voters root keys key
   voters=$(get_voters)
-  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
+  if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with unexpected voting members: ${voters}"; fi
   root=$(get_etcd_key_prefix)
   keys=$(
     etcdctl_timed get --prefix --keys-only "${root}/hosts/"
@@ -166,9 +169,10 @@ compare_restore_with_live_cluster() {
   add_completed_check 'The restored etcd has every host and database that the API lists.'
 }
 
-# Checks that the backup is recent, and prints the result of the rehearsal. The numeric arguments are:
+# Stops the temporary etcd, fails the rehearsal if the backup is out of date, and prints the result. Arguments:
 #   token_window    the seconds that phase 3 waits for old etcd auth tokens to expire
-#   revision_bump   how far a recovery raises etcd's revision. A backup so far behind probably predates a recovery
+#   revision_bump   how much a recovery raises etcd's revision. A backup that is this many revisions behind
+#                   counts as out of date, because it probably predates a recovery
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))

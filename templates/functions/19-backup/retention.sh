@@ -1,8 +1,9 @@
 # Removes old backups. A backup is removed in either of two cases:
-#   - It is not among the newest `keep` backups, and is also more than `hours` hours old. Both must hold, because a few
+#   - It is not among the newest `keep` backups, and is also more than `hours` hours old. Both are required, because a
+# few
 #     manual backups could displace the older backups, and a wrong clock could make every backup look old.
 #   - Together with the newer backups, it takes more than `share` percent of the disk.
-# The newest backup and the newest complete backup always stay. So do files that these scripts did not name.
+# The newest backup and the newest complete backup always stay. Files with other kinds of names are never removed.
 prune_backups() {
   local keep="$1" hours="$2" share="$3"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0
@@ -56,8 +57,8 @@ trim_log() {
     | run write_file "${LOG_FILE}"
 }
 
-# Prints the newest backup archive that lacks no file, or nothing. A damaged archive is skipped. Any other failure to
-# read an archive stops the script, because otherwise the only complete backup could be deleted.
+# Prints the newest complete backup archive, or nothing. A damaged archive is skipped. Any other failure to read an
+# archive stops the script, because otherwise the only complete backup could be deleted.
 get_newest_complete_archive() {
   local files file manifest
   files=$(list_archives)

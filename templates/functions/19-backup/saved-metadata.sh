@@ -2,8 +2,7 @@
 # rebuilt after a loss can then be given the same configuration.
 
 # Starts saving each database's replication sets and sequences to etcd in the background. Waits at most 15 s, so that a
-# slow database cannot delay copying the new backup off the host. Anything that is saved later goes into the next
-# backup.
+# slow database cannot delay copying the new backup off the host. Metadata that takes longer goes into the next backup.
 start_saving_node_metadata() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" save_metadata_of_databases &
@@ -27,7 +26,7 @@ repeat_backup() {
     MISSING=$(<"${SCRATCH}/missing")
   else
     remove_partial_backup
-    warn "keeping ${BACKUP_FILE} as it was first saved. The next backup will include the databases' latest replication sets and sequences"
+    warn "keeping ${BACKUP_FILE} as it was first saved, because updating it has failed. The next backup will include the databases' latest replication sets and sequences"
   fi
 }
 

@@ -2,6 +2,7 @@
 # or a database node), the kind of effect, and its description. A table of more than 14 rows is shortened by
 # merging rows with the same description. $all turns that off.
 def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+# Joins a list of names for one table row, and shortens a list of more than three.
 def abridge: if length == 1 then first
   elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 

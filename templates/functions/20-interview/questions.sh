@@ -59,8 +59,8 @@ list_unreachable_hosts() {
 }
 
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). Skips
-# hosts that the inventory already declares destroyed. The exception is a voting member of a cluster that has quorum,
-# because the inventory's declaration applies only to a loss of quorum.
+# hosts that the inventory declares destroyed. That declaration applies only to a loss of quorum, so while there is
+# quorum, a voting member is never skipped.
 ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host decision earlier groups group hosts answers answer
@@ -105,8 +105,8 @@ ask_about_lost_host() {
   echo "${host}=${decision}"
 }
 
-# Asks whether a network partition can be ruled out. An earlier `no` is not remembered, because someone may have started
-# the other servers since then.
+# Asks whether a network partition can be ruled out. Every run asks again, because someone may have started the other
+# servers since the last answer.
 ask_about_partition() {
   local typed flag='--hold-promotions'
   info "Could the other servers have kept running after ${HOST} lost contact with them?"

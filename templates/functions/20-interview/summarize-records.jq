@@ -8,13 +8,14 @@
 #   6   the ID of the latest recovery
 #   7   the value of the key plan-recovery/incident, which says how far that recovery has come
 #   8   HOST=STATE for each server, where STATE says whether it has its backup timers: see save_set_up_state
-def has_registered: any(.[]; IN($registered / "\n" | .[]));
-def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
-  or (.voters and ($servers / " " - .voters | has_registered));
+def includes_registered_host: any(.[]; IN($registered / "\n" | .[]));
+# Whether anything that a removed host had is still waiting to be re-added.
+def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | includes_registered_host)
+  or (.voters and ($servers / " " - .voters | includes_registered_host));
 
 [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-  # Whether the re-add script has work. A deleted database counts as "maybe", because its spec is kept in etcd in
-  # case the operator wants to restore the database later.
+  # Whether anything of a removed host is left to re-add. A deleted database counts as "maybe", because its
+  # spec is kept in etcd in case the operator wants to restore the database later.
   [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
   [.recovery], [.incident], [.["set-up"] | to_entries[] | "\(.key)=\(.value)"]]
 | map(join(" ")) | join(";")

@@ -1,6 +1,6 @@
-# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of that
-# attempt's restore plan. Earlier releases had no restore plan and wrote marker files. $current and $markers
-# carry what those files say.
+# Prints what an earlier attempt at phase 1 decided and restored. $plan has the promotion rule and the steps of
+# that attempt's restore plan. Earlier releases wrote marker files instead. From those files, $current has the
+# revision at which etcd lost its leader, and $markers has the names of the other markers.
 def has_marker($name): $markers | contains($name);
 {earlier: {
   promotion: ($plan.promotion // if $current == "" then null else

@@ -1,6 +1,7 @@
 # Turns each effect of a restore plan into a sentence for the operator. No code depends on the wording.
 def names: join(", ");
 def age: if . == null or . < 0 then "unknown" else "\(. / 3600 | floor) h \(. / 60 % 60) min" end;
+# Describes where a database node gets its new primary, and whose commits that primary may lack.
 def describe_promotion($condition):
   "gets a primary on \(.hosts | join(" or "))\($condition)"
   + if .without == [] then "" else ", without the commits that only \(.without | names) has" end;

@@ -10,14 +10,14 @@ describe_facts() {
   uptime=$(get_uptime)
   progress=$(describe_recovery_progress)
   addresses=$(format_new_addresses)
-  # Only a stopped etcd gets a digest of its files. A running etcd may rewrite them without changing any key, so its
-  # data is identified by its revision instead.
+  # A checksum of etcd's files identifies the data only if etcd is stopped. A running etcd may rewrite its files without
+  # changing any key, so its revision is used instead.
   if [[ "${OWN_STATE}" != 'running' ]]; then digest=$(get_data_digest etcd); fi
   options=$(list_options_affecting_plan)
   decisions=$(get_lost_host_decisions)
   backup=$(describe_backup)
   earlier=$(describe_earlier_attempt)
-  databases=$(describe_databases)
+  databases=$(describe_nodes_in_restore_data)
   now=$(date +%s)
   if has_generated_config . && ! has_marker_file new-machine; then is_new='false'; fi
   if [[ -e plan-recovery/leader-seen ]]; then leader_seen=$(<plan-recovery/leader-seen); fi
@@ -57,12 +57,12 @@ describe_hosts() {
     if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then marks+=' moving'; fi
     echo "server ${host} ${state} ${REVISION_OF["${host}"]} ${VOTERS_OF["${host}"]} ${HAS_LEADER_OF["${host}"]}${marks}"
   done
-  query_each_in_parallel "${CLIENTS[*]}" describe_client | sed 's/^/client /'
+  query_each_in_parallel "${CLIENTS[*]}" describe_client_host_state | sed 's/^/client /'
 }
 
 # Prints a client host and its state: `running` if its Control Plane accepts connections, `stopped` if only its machine
 # answers, or `silent`.
-describe_client() {
+describe_client_host_state() {
   local host="$1"
   local port
   local -A state_of=([open]=running [refused]=stopped [silent]=silent)
@@ -86,6 +86,7 @@ get_lost_host_decisions() {
   format_lost_host_decisions
 }
 
+# Prints the facts about the backup to restore, as JSON, or nothing if no backup is used.
 describe_backup() {
   local digest has_credentials='false'
   if [[ -z "${BACKUP_FILE}" ]]; then return 0; fi
@@ -112,7 +113,7 @@ describe_earlier_attempt() {
 
 # Prints the database nodes that are recorded in the etcd data to be restored, as JSON. The value is null if that data
 # cannot be read. With --skip-forecast, prints nothing.
-describe_databases() {
+describe_nodes_in_restore_data() {
   local file='etcd/member/snap/db' own_revision state
   if [[ -n "${OPTIONS['--skip-forecast']:-}" ]]; then return 0; fi
   own_revision=$(get_own_revision)
@@ -152,8 +153,8 @@ read_state_to_restore() (
   read_etcd_database_state | jq_summarize_nodes -c --argjson writtenAt "${written_at:-null}"
 )
 
-# Records evidence of a network partition: another server has a leader while this host has none. The evidence is this
-# host's etcd revision. It goes to the scratch directory, because check.sh is read-only; phase 1 later saves it to disk.
+# Notes this host's etcd revision if another server has a leader while this host has none, which indicates a network
+# partition. check.sh is read-only, so the note goes to the scratch directory. Phase 1 later saves it to disk.
 record_evidence_of_partition() {
   if [[ "${QUORUM_VERDICT}" != 'kept' || "${OWN_STATE}" == 'serving' ]]; then return 0; fi
   if [[ "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then

@@ -1,6 +1,6 @@
 # Predicts for each database node whether it will keep its primary, get a new one, or stay read-only. This is
-# only a forecast. Phase 3 makes the real decision by the same rule, and jq_decide_hold chooses the instance
-# to promote.
+# only a forecast. Phase 3 makes the real decision, by the same rule. The function jq_decide_hold chooses the
+# instance to promote.
 include "natural-order";
 include "orchestrator-plan";
 
@@ -20,8 +20,8 @@ def forecast_node($facts; $promotion; $running; $destroyed):
     elif $awaited == [] then promote("is-promoted")
     elif $leader != "plan-recovery-hold" and $awaited - $promotion.lostHosts == [] then
       promote("is-promoted-if-caught-up")
-    # Only client hosts are absent. Their Postgres may still be running, because a Control Plane can exit just
-    # from the loss of quorum.
+    # Only client hosts are absent. The loss of quorum alone can make their Control Plane exit, so their
+    # Postgres may still be running.
     elif $awaited - [$facts.servers[].id] == $awaited then
       {kind: "is-promoted-if-running", hosts: ($awaited | unique_names)}
     else {kind: "is-held", hosts: ($awaited | unique_names)} end;

@@ -4,6 +4,7 @@ include "promotion-rule";
 include "orchestrator-plan";
 include "forecast-nodes";
 
+# Says which data etcd is restored from, and whether that sets newer data on this host aside.
 def data_effects:
   restore_source as $source | own_revision as $revision
   | ({subject: "etcd"}
@@ -15,10 +16,12 @@ def data_effects:
   (select($source == "backup" and ($revision // 0) > .backup.revision)
     | {subject: .host, kind: "has-newer-data", $revision});
 
+# Says how old the restored etcd data is.
 def age_effect:
   (if restore_source | IN("backup", "freshest") then .backup.created else .databases.writtenAt end) as $written
   | {subject: "etcd", kind: "data-age", seconds: (if $written == null then null else .time - $written end)};
 
+# Says what the restore will do to each database node.
 def node_effects($promotion; $destroyed):
   . as $facts
   | (survivors + running_clients + [select(.data.isNewMachine | not).host]) as $running

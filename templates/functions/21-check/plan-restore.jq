@@ -19,11 +19,12 @@ def must_invalidate_tokens:
   .tokenWindow == "always" or (.tokenWindow == "if-needed"
     and (.clients != [] or survivors != [] or keeps_instances_running or .earlier.invalidatesTokens));
 
-# Whether phase 3 has to run again. It does if an earlier attempt kept the existing primaries, and the rule
-# for promotions has changed since. Those primaries may then be outdated.
+# Whether phase 3 has to run again. An earlier attempt may have decided to keep the existing primaries. If that
+# decision has changed since, those primaries may be outdated, so phase 3 is repeated.
 def must_repeat_phase_3($promotion):
   .earlier.promotion | .rule == "keep-primaries" and del(.currentRevision) != ($promotion | del(.currentRevision));
 
+# Lists the names of the steps that phases 1 to 4 will run, in order.
 def steps($promotion):
   restore_source as $source | (own | has_flag("moved")) as $has_moved
   | {"save-snapshot": ($source | IN("own", "freshest")),

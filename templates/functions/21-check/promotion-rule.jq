@@ -10,6 +10,7 @@ def own: .host as $host | .servers[] | select(.id == $host);
 def other_servers: .host as $host | .servers[] | select(.id != $host);
 def has_flag($flag): any(.marks[]; . == $flag);
 def own_revision: own.revision // .data.fileRevision;
+# The other servers that are known to be up: their etcd runs, or this recovery has stopped it.
 def survivors: [other_servers | select(.state == "running" or has_flag("stopped")).id];
 def running_clients: [.clients[] | select(.state == "running").id];
 
@@ -20,10 +21,10 @@ def restore_source:
   elif .backup != null and .backup.revision > (own_revision // 0) then "freshest"
   else "own" end;
 
-# Returns the revision at which the local etcd lost its leader, or null if that etcd may have missed earlier
-# changes. The answer "no leader" proves that etcd has run without a break, because a member that restarts
-# without quorum does not answer at all. Phase 1 stops etcd, so a repeated check reuses the first result, as
-# long as the revision has not grown.
+# Returns the revision at which the local etcd lost its leader. Returns null if that etcd may have been down,
+# and so may have missed changes. A member that restarts without quorum does not answer at all, so the answer
+# "no leader" proves that it kept running. After phase 1 has stopped etcd, the first check's result is reused,
+# unless the revision has grown.
 def leaderless_revision:
   .earlier.promotion.currentRevision as $earlier
   | if .source == "local" and (own | .reportsNoLeader and (has_flag("moved") | not)) then own.revision
@@ -50,8 +51,8 @@ def reason_to_hold:
     else null end;
 
 # Returns the promotion rule (hold-all or keep-primaries), and the hosts that are known to be running or lost.
-# A client host that does not answer counts as lost. It needs no fencing, because Patroni demotes a primary
-# with replicas when etcd is gone. If only the Control Plane of a client host is down, the host may have
+# A client host that does not answer counts as lost. It needs no fencing: without etcd, Patroni demotes any
+# primary that has replicas. A client host whose machine answers but whose Control Plane is down may have
 # rebooted, so it is in neither list.
 def promotion:
   reason_to_hold as $reason

@@ -87,6 +87,7 @@ describe_service() {
     --args "${directories[@]}" <<<"${container}"
 }
 
+# Copies the files that the Control Plane's service needs into the directory of the new backup.
 collect_service_files() {
   local directory="$1"
   local listing
@@ -142,6 +143,7 @@ collect_stack_file() {
   fi
 }
 
+# Exits unless the extracted backup has the configuration for recreating the Control Plane's service.
 require_service_in_backup() {
   local directory="$1"
   local backup_command
@@ -174,7 +176,7 @@ assess_orchestrator_fault_tolerance() {
   managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager
     | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${hosts} ${DOCKER_INFO}")
   if [[ "${managers}" != '[]' ]]; then
-    describe_last_off_host_copy Swarm | assess_tolerable_failures "${down}" "${managers}"
+    describe_quorum_table_row Swarm | assess_tolerable_failures "${down}" "${managers}"
   fi
 }
 

@@ -41,8 +41,8 @@ list_validation_images() {
     'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
 }
 
-# Prints the Postgres images that are built into the Control Plane as defaults. They apply until it has downloaded a
-# list of Postgres versions and images. The API does not name these images, so this searches the binary for image tags.
+# Prints the names of the Control Plane's built-in default Postgres images. The Control Plane uses them until it has
+# downloaded a list of images. The API does not name these images, so this searches the binary for image tags.
 # Fails if the default Postgres version has no tag there.
 list_built_in_postgres_images() {
   local container="$1" versions="$2"
@@ -58,8 +58,8 @@ list_built_in_postgres_images() {
   [[ "${tags}" == *":${default}-"* ]] && printf '%s\n' "${tags}"
 }
 
-# Succeeds if the Swarm takes Raft snapshots so rarely that a recovery would be slow. After --force-new-cluster, a
-# manager elects itself at once only if its Raft log since the last snapshot is short.
+# Succeeds if the Swarm takes Raft snapshots too rarely for a quick recovery. After --force-new-cluster, a manager
+# elects itself at once only if its Raft log since the last snapshot is short.
 has_long_swarm_snapshot_interval() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotInterval > 5' <<<"${DOCKER_INFO}"; }
 
 suggest_swarm_snapshot_interval() {

@@ -2,9 +2,10 @@
 # or configs, because those are lost with the Swarm. The network and the number of replicas are not read: the
 # Control Plane always runs as one replica on the host network.
 def quote: tojson | split("$") | join("$$");
+# Prints one YAML line NAME: VALUE, or nothing if the value is empty.
 def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($name): \(quote)";
 def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
-def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
+def non_docker_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
 
 # Returns the image that the service is running. The label com.docker.stack.image is not enough, because
 # "docker service update" does not change it. If Docker has appended a digest, this removes the digest, which
@@ -26,7 +27,7 @@ def service: .TaskTemplate.ContainerSpec as $container
     ($container
       | (.Command | field("    "; "entrypoint")), (.Args | field("    "; "command")),
         (.User | field("    "; "user")), (.Dir | field("    "; "working_dir")),
-        (.Hostname | field("    "; "hostname")), (.Labels | own_labels | field("    "; "labels")),
+        (.Hostname | field("    "; "hostname")), (.Labels | non_docker_labels | field("    "; "labels")),
         (.CapabilityAdd | field("    "; "cap_add")), (.CapabilityDrop | field("    "; "cap_drop")),
         (.DNSConfig.Nameservers | field("    "; "dns")), (.DNSConfig.Search | field("    "; "dns_search")),
         ([.Hosts[]? | split(" ") | "\(.[1:][]):\(.[0])"] | list("    "; "extra_hosts")),

@@ -18,6 +18,7 @@ describe_service() {
     <<<"${packages}"
 }
 
+# Copies the files that the Control Plane's service needs into the directory of the new backup.
 collect_service_files() {
   local directory="$1"
   local listing
@@ -29,6 +30,7 @@ collect_service_files() {
   copy_files_into_backup "${directory}" "${paths[@]}"
 }
 
+# Exits unless the extracted backup has the configuration for recreating the Control Plane's service.
 require_service_in_backup() {
   local directory="$1"
   if [[ ! -s "${directory}/files${CONFIG_FILE}" ]]; then fail_rehearsal "does not contain ${CONFIG_FILE}"; fi

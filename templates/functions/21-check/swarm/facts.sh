@@ -1,3 +1,4 @@
+# Prints the facts about the Swarm for the restore plan, as JSON.
 describe_swarm() {
   local docker_root options='' stack=''
   docker_root=$(get_docker_info .DockerRootDir)
