@@ -58,6 +58,7 @@ cache_instance_credentials() {
   jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
 }
 
+# Discards the cached connection details, because a Control Plane task may have changed them.
 clear_instance_credential_cache() {
   local database="$1"
   : >"${SCRATCH}/access"
@@ -82,14 +83,14 @@ get_database_tasks() {
   api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
 }
 
-# Prints the instances that an operator stopped through the API.
+# Prints the instances that an operator has stopped through the API, and not started again.
 list_stopped_instances() {
   local database="$1"
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-# Prints the JSON object in etcd that tracks the removal and re-adding of a database's lost hosts. If etcd has no such
-# object, prints an empty one. Its fields are:
+# Prints the JSON object in etcd that tracks the removal and re-adding of a database's lost hosts. If etcd has none,
+# prints an object with no hosts. Its fields are:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the surviving node with the
 #                   most commits. A host with is_postponed has rejoined, but gets the rest of its instances and services
 #                   only in the update that opens the new nodes to clients
@@ -135,6 +136,7 @@ load_database_list() {
   read -ra DATABASES <<<"${ids//$'\n'/ }"
 }
 
+# Loads the host records, the etcd key prefix, and the files of each database (see load_database).
 load_database_details() {
   local database
   load_host_records || return
@@ -167,8 +169,8 @@ die_database_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# Turns the API's description of a database into an update request that changes nothing. The API omits secrets and
-# rounds sizes, so those values come from the spec in etcd, which is read from standard input.
+# Builds an update request that changes nothing, from the API's description of a database. The API omits secrets and
+# rounds sizes, so those values come from etcd's copy of the spec, on standard input.
 build_update_request() {
   local database_file="$1"
   jq_build_update_request -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}"
@@ -242,7 +244,7 @@ probe_database_state() {
   get_databases | jq -ner --arg id "${database}" '[input[] | select(.id == $id)][0] // {state: "absent"} | .state'
 }
 
-# Checks that each node in a database update request has a primary on one of the node's hosts in that request. Prints
+# Checks that each node in a database update request has a primary on a host where that request places the node. Prints
 # "ready", or else the nodes without such a primary.
 probe_node_primaries() {
   local database="$1" request_file="$2"

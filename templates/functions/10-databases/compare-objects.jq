@@ -1,7 +1,7 @@
-# Checks that a rebuilt node has the expected roles, settings and privileges, which each node's metadata lists as
-# `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
-# Normally, each object should match the definition that the last backup saved for the lost node. The rebuilt node's
-# source node is the model instead in two cases: the backup saved no objects, or the object has since changed on a
+# Checks that a rebuilt node has the expected roles, settings and privileges, which each node's metadata lists
+# as `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
+# Normally, each object is compared with the lost node's definition, as the last backup saved it. It is compared
+# with the source node's definition if the backup saved no objects, or if the object has since changed on a
 # surviving node.
 include "expectations";
 

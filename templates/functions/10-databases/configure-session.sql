@@ -1,7 +1,7 @@
--- Runs at the start of every Postgres session of these scripts, and overrides database settings that could interfere.
--- For example, a custom search path could make the superuser call a user's function instead of a built-in one.
--- Commits in this session do not wait for a synchronous standby, because that standby may be lost. Applications still
--- wait for the standby, and so do the repairs of their rows.
+-- Runs at the start of every Postgres session of these scripts, and overrides database settings that could
+-- interfere. For example, a custom search path could make the superuser call a user's function instead of a
+-- built-in one. Commits in this session do not wait for a synchronous standby, because that standby may be
+-- lost. Application commits and row repairs still wait for the standby.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SET ROLE NONE;
 SET search_path = pg_catalog, pg_temp;

@@ -1,5 +1,5 @@
--- Lists the objects that copying the schema to a new node leaves out, such as roles, settings and database privileges.
--- Returns {OBJECT: {definition, sql}}:
+-- Lists roles, settings, database privileges and other objects that are not copied to a new node with the
+-- schema. Returns {OBJECT: {definition, sql}}:
 --   definition   a hash for comparing nodes. The value itself is not returned, because a setting may be a secret
 --   sql          the statement that recreates the object on a new node. It is omitted where running it would be unsafe:
 --                for example, an application's or extension's setting may be meant for only one node
@@ -40,7 +40,7 @@ WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
     FROM roles
     UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
     FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
-    -- List the ALTER SYSTEM settings, except those that pgBackRest, the Control Plane and these scripts make.
+    -- List the ALTER SYSTEM settings, except those set by pgBackRest, the Control Plane or these scripts.
     UNION ALL SELECT format('the ALTER SYSTEM setting %s', name), setting, NULL FROM pg_file_settings
     WHERE sourcefile LIKE '%/postgresql.auto.conf'
       AND name !~ '^(recovery_|restore_command|primary_|archive_mode|spock.readonly|default_transaction_read_only)')

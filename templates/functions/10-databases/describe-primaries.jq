@@ -1,4 +1,4 @@
-# Checks that each node in the update $request has a primary on one of the node's hosts in that request. Reads the API's
+# Checks that each node has a primary on a host where the update $request places the node. Reads the API's
 # description of the database. Prints "ready", or else the nodes without such a primary.
 [input.instances[]? | select(.postgres.role == "primary")] as $primaries
 | [$request[0].spec.nodes[] | . as {$name, $host_ids}

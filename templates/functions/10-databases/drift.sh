@@ -2,12 +2,12 @@
 # data can be that old if it came from a backup, or from a server that a network partition had cut off. These functions
 # delete nothing.
 
-# Succeeds on the recovery host if the restored data may lack changes that the old cluster has made.
+# Succeeds if the restored etcd data may lack changes that the old cluster made. Works only on the recovery host.
 may_have_missed_changes() {
   has_marker_file from-backup || { has_marker_file source && ! is_restored_data_current; }
 }
 
-# Prints a phrase for messages that says when the old cluster made the changes that the restored etcd data lacks.
+# Prints a phrase for warnings, such as "after the backup". It says when the changes were made that the restore missed.
 describe_time_of_missed_changes() {
   if has_marker_file from-backup; then echo 'after the backup'; else echo "while ${RECOVERY_HOST} was cut off"; fi
 }
@@ -44,15 +44,16 @@ warn_of_unknown_instances() {
   if [[ -z "${unknown}" ]]; then return 0; fi
   when=$(describe_time_of_missed_changes)
   while read -r scope instance; do
-    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}: keep a copy of its \
-data before you add it again, which rewinds it"
+    warning="${instance} on ${HOST} was added ${when}, and may have been the primary of ${scope}. Keep a copy of its \
+data, because adding the instance again rewinds it"
     # Change: etcdctl put plan-recovery/repairs/<instance> ...
     run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${warning}" </dev/null
     warn "${warning}"
   done <<<"${unknown}"
 }
 
-# Prints the end of a warning about a deployed database that the restored etcd data lacks, with advice to adopt it.
+# Prints the second half of a warning: a database is deployed, but missing from the restored etcd data. The text also
+# says how to make the Control Plane adopt that database.
 describe_unknown_database() {
   local database="$1"
   local when stop_advice
@@ -95,7 +96,7 @@ Verification will show the remedy"
     fi
   done
   if [[ -n "${known}" ]]; then
-    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
+    warn 'database specs are as old as the backup. Submit newer spec changes again, or the next update will revert them'
   fi
 }
 

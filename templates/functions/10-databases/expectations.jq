@@ -9,17 +9,18 @@ def drop_metadata_of_other_database:
   if any(nodes as $node | .metadata[$node].system == .saved_metadata[$node].system; .) then .
   else .saved_metadata = {} end;
 
-# True if $node has been rebuilt, and so has only the Control Plane's default replication sets and sequences. A
-# node counts as rebuilt if its system identifier has changed since the last backup. A node that no backup has
-# recorded counts as rebuilt if it was copied from another node. All other nodes are the `original_nodes`.
+# True if $node has been rebuilt. Such a node has only the Control Plane's default replication sets and
+# sequences. A node counts as rebuilt if its system identifier has changed since the last backup. A node that no
+# backup has recorded counts as rebuilt if it was copied from another node. All other nodes are the
+# `original_nodes`.
 def is_rebuilt($node): .metadata[$node] as $now | .saved_metadata[$node] as $before
   | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
 def original_nodes: nodes as $node | select(is_rebuilt($node) | not) | $node;
 def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-# Returns a value from the metadata that the last backup saved for the rebuilt $node. The argument `part` is the
-# filter that selects the value. Returns nothing if that value has since changed on a surviving node: somebody has
-# then changed it on purpose, so the backup is out of date.
+# Returns a value from the metadata that the last backup saved for the rebuilt $node. The argument `part` is a
+# jq filter that selects the value. Returns nothing if the value has since changed on a surviving node. Such a
+# change was deliberate, so the backup is out of date.
 def saved_value($node; part):
   select(all(original_nodes as $other | (.saved_metadata[$other] | part) as $before
     | $before == null or $before == (.metadata[$other] | part); .))
@@ -32,6 +33,7 @@ def model_nodes($node): .metadata[$node].source as $source | [original_nodes] | 
 # True if a sequence is behind its earlier state $before. This also works for a sequence that counts down.
 def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
 
+# Returns the state that the sequence $name should have on the rebuilt $node.
 def expected_sequence($node; $name):
   [saved_value($node; .sequences[$name].definition), .metadata[$node].sequences[$name].definition][0] as $definition
   | .saved_metadata[$node].sequences[$name] | values | .definition = $definition;

@@ -9,7 +9,8 @@
 include "expectations";
 
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
-def locally: "SET spock.enable_ddl_replication = off; \(.)";
+# Wraps a SQL statement so that Spock does not replicate it to the other nodes.
+def unreplicated: "SET spock.enable_ddl_replication = off; \(.)";
 
 # Returns the replication sets that contain $table on a node. For a partitioned table, `default_insert_only` counts
 # as `default`. Spock picks either, depending on how the table was created, and rows replicate according to the
@@ -32,6 +33,7 @@ def expect_table($node; $table): .metadata as $metadata | ($metadata[$node] | me
     end
   | select((.sets as $sets | $metadata[$node] | .tables = {($table): $sets} | membership($table)) != $now);
 
+# Finds the tables that are in the wrong replication sets on a node.
 def table_drift: nodes as $node | .metadata[$node].tables as $tables | ($tables | keys[]) as $table
   | $tables[$table] as $now | expect_table($node; $table) | (.sets | map(.set) | join(", ")) as $names
   | . + {$node, kind: "table", sql: ([
@@ -44,6 +46,7 @@ def table_drift: nodes as $node | .metadata[$node].tables as $tables | ($tables 
     else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
   + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
+# Finds the tables that one node replicates and another node lacks.
 def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
   | (.metadata[$other].tables | to_entries[] | select(.value != []).key) as $table
   | select(.metadata[$node].tables[$table] == null)
@@ -51,7 +54,8 @@ def missing_tables: nodes as $node | (nodes | select(. != $node)) as $other
   | {$node, kind: "missing table", text: "\($node) has no table \($table), which \($other) replicates: create it there",
     repair: "\($node) is missing rows of \($table), because it had no such table"};
 
-def set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
+# Finds the replication sets that are missing or different on a rebuilt node.
+def replication_set_drift: rebuilt_nodes as $node | .metadata[$node].sets as $now
   | ([{}, .metadata[model_nodes($node)].sets, .saved_metadata[$node].sets] | add | to_entries[])
     as {key: $set, value: $actions}
   | select($now[$set] != $actions)
@@ -69,6 +73,7 @@ def should_subscribe($node; $provider; $set):
     | any(.metadata[].tables[][]; .set == $set) and ($others == [] or IN($set; $others[].sets[]))
   end;
 
+# Finds the replication sets that a subscription to or from a rebuilt node lacks.
 def subscription_drift: nodes as $node | (.metadata[$node].subscriptions | to_entries[]) as {key: $provider, $value}
   | select(.metadata[$provider] and (is_rebuilt($node) or is_rebuilt($provider)))
   | ((.metadata[$provider].sets | keys) - $value.sets)[] as $set | select(should_subscribe($node; $provider; $set))
@@ -89,7 +94,8 @@ def sequence_drift: rebuilt_nodes as $node
       select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
       | {text: "the sequence \($name) on \($node) has restarted. This statement moves it a million values past its position at the last backup",
         sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
-          + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
+          + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);"
+          | unreplicated)}
     else
       select(($now.is_called | not) and ($now.has_rows or $used != []))
       | select(.metadata[$node].tables[$now.table // ""] != [])
@@ -97,21 +103,23 @@ def sequence_drift: rebuilt_nodes as $node
       | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
       | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
         sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
-          + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
+          + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | unreplicated)}
     end;
 
+# Finds the materialized views that are empty on a rebuilt node, but should be populated.
 def view_drift: rebuilt_nodes as $node | (.metadata[$node].views[] | select(.is_populated | not).name) as $name
   | select(first((.saved_metadata[$node], .metadata[model_nodes($node)]).views[]?
     | select(.name == $name)).is_populated)
   | {$node, kind: "view", is_certain: true, text: "the materialized view \($name) on \($node) is empty",
-    sql: ("REFRESH MATERIALIZED VIEW \($name);" | locally)};
+    sql: ("REFRESH MATERIALIZED VIEW \($name);" | unreplicated)};
 
 def extension_drift: rebuilt_nodes as $node
   | (first(saved_value($node; .extensions), .metadata[model_nodes($node)].extensions)
     - .metadata[$node].extensions)[]
   | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
-    sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
+    sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | unreplicated)};
 
 drop_metadata_of_other_database | . as $all
-| [extension_drift, set_drift, table_drift, missing_tables, subscription_drift, sequence_drift, view_drift]
+| [extension_drift, replication_set_drift, table_drift, missing_tables, subscription_drift,
+  sequence_drift, view_drift]
 | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))

@@ -1,6 +1,7 @@
-# Prints a line for each sequence on the rebuilt node that restore-sequence.sql can restore automatically. Reads the
-# nodes' metadata. A sequence qualifies only if the last backup has recorded it. A sequence that was already in use must
-# also feed a column, because only that column's values show how far the lost node advanced it after the backup.
+# Prints a line for each sequence on the rebuilt node that restore-sequence.sql can restore automatically. Reads
+# the nodes' metadata. A sequence qualifies only if the last backup has recorded it. If it was already in use,
+# it must also supply the values of a table column. Only that column shows how far the lost node advanced the
+# sequence after the backup.
 include "expectations";
 
 drop_metadata_of_other_database | .rebuilt as $node

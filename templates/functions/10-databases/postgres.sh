@@ -4,9 +4,10 @@
 # through `run`, so that they are logged.
 query_instance() { query_with_reconnect 30 "$@"; }
 
-# Like query_with_timeout, but retries failed connections to the instance RECONNECT_TO until the time RECONNECT_UNTIL.
-# Those variables are set only during a promotion, whose statements are safe to repeat. A network that has just come
-# back can drop connections for several seconds. Without retries, that would leave the promoted node read-only.
+# Like query_with_timeout, but retries a failed connection. RECONNECT_TO names the only instance to retry, and
+# RECONNECT_UNTIL is the deadline. Those variables are set only during a promotion, whose statements are safe to repeat.
+# A network that has just come back can drop connections for several seconds. Without retries, that would leave the
+# promoted node read-only.
 query_with_reconnect() {
   local instance="$3"
   local status connection_failed=2
@@ -59,7 +60,7 @@ ask_instance() {
   [[ "${answers}" == *'":{"result":'* ]] && jq -c '.[].result' <<<"${answers}"
 }
 
-# Exits because an instance has not answered a query. The argument `undone` says what is left unfinished as a result.
+# Exits because an instance has not answered a query. The argument `undone` describes the work that is left unfinished.
 die_instance_query_failed() {
   local instance="$1" undone="$2"
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'

@@ -1,9 +1,11 @@
-# Reconstructs the Control Plane's list of a database's resources (the resource state) after a cancelled task. The
-# Control Plane saves that list only at the end of a task's workflow, so a cancellation leaves it out of date. Reads the
-# workflow's history, and prints the updated resource state. Prints nothing if no resource has changed.
-# In the history, each step comes with the resource state before it. The last steps share one such state, because they
-# ran in parallel, so all their results are applied to it. A step without a result counts as failed. If it was creating
-# or deleting a resource, that resource may exist. If it was updating a resource, the update must be repeated.
+# Reconstructs the Control Plane's list of a database's resources (the resource state) after a cancelled task.
+# The Control Plane saves that list only at the end of a task's workflow, so a cancellation leaves it out of
+# date. Reads the workflow's history, and prints the updated resource state. Prints nothing if no resource has
+# changed.
+# The history stores each step with the resource state before that step. The last steps ran in parallel and
+# share one starting state, so all their results are applied to that state. A step without a result counts as
+# failed. If it was creating or deleting a resource, that resource may exist. If it was updating a resource, the
+# update must be repeated.
 def decode: @base64d | fromjson;
 
 def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path

@@ -1,7 +1,7 @@
 # Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-# Exits unless this host's new address, if it has moved, belongs to no other host. Another host may have moved to that
-# address, or may have joined the cluster with it.
+# Exits unless this host's new address, if it has one, is not in use by another host. Another host may have moved to
+# that address, or may have joined the cluster with it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -12,8 +12,8 @@ require_free_address() {
   fi
 }
 
-# Signs the recovery host's etcd server certificate for its new address. Other servers get a new certificate when they
-# rejoin.
+# Reissues the recovery host's etcd server certificate with that host's new address. Other servers get a new certificate
+# when they rejoin.
 # Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
 reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
 
@@ -73,12 +73,13 @@ update_client_etcd_endpoints() {
   rewrite_file generated.config.json <<<"${corrected}"
 }
 
+# Warns that hosts have new addresses, so the bundle must be compiled again.
 report_changed_host_addresses() {
   local moves corrected task='correct these addresses in your inventory, compile it'
   if ! has_any_address_changed; then return 0; fi
   moves=$(list_address_changes | awk '{ print $1 " to " $3 }' | paste -sd ,)
   corrected=$(get_inventory_with_new_addresses)
   if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
-  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
+  warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use the old addresses. Once the recovery is \
 finished, ${task}, and set up every server with the new bundle"
 }

@@ -1,6 +1,6 @@
-# Each Spock node has its own replication sets, subscriptions and sequences, and loses this replication metadata with
-# its disk. Every backup of the Control Plane therefore saves that metadata in etcd, so that a rebuilt node can be
-# compared with the node that it replaces.
+# Each Spock node has its own replication sets, subscriptions and sequences. This replication metadata is lost if the
+# node's disk is lost. Every backup of the Control Plane therefore saves that metadata in etcd, so that a rebuilt node
+# can be compared with the node that it replaces.
 
 # Queries each node's primary for the node's replication sets, subscriptions and sequences. Prints {NODE: METADATA},
 # where METADATA has the fields of SQL_REPLICATION_METADATA, and the primary's id as `instance`. A node whose primary

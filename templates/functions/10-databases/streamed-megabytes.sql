@@ -1,2 +1,2 @@
--- Returns the megabytes that a primary has sent in the base backups that are creating new replicas.
+-- Returns how many megabytes a primary has sent to new replicas in the running base backups.
 SELECT coalesce(floor(sum(backup_streamed) / 1e6), 0) FROM pg_stat_progress_basebackup

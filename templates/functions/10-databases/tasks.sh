@@ -183,7 +183,7 @@ unblock_copy_with_empty_commits() {
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}" || return; done
 }
 
-# Completes the checkpoint at the start of a new replica's base backup at once. Postgres would otherwise spread that
+# Speeds up the checkpoint with which a new replica's base backup begins. Postgres would otherwise spread that
 # checkpoint over as much as 13 minutes, and the Control Plane's task would look stalled.
 speed_up_base_backup_checkpoint() {
   local database="$1"
@@ -194,8 +194,8 @@ speed_up_base_backup_checkpoint() {
   ask_instances 30 "${database}" postgres "${primaries}" result "${SQL_FINISH_CHECKPOINT}" >/dev/null
 }
 
-# Exits unless the task that was last waited for has succeeded. The task's result has to be checked, because the API
-# does not report most errors in its response to the request.
+# Exits unless the Control Plane task from the last wait_for_task has succeeded. The API reports most errors only in the
+# task's result, and not in its response to the request.
 require_completed_task() {
   local description="$1"
   local failure

@@ -1,6 +1,6 @@
 # Cleans up after a Control Plane task that has crashed or was cancelled. Each task runs as a workflow, whose history is
 # kept in etcd. Only the workflow's last steps save the task's result and the list of resources that it has created. If
-# those steps never ran, these functions save both instead.
+# those steps never ran, these functions write the result and the list to etcd.
 
 # Prints the etcd key of the task at an API path, such as /v1/databases/ID/tasks/TASK.
 get_task_key() {
@@ -10,7 +10,7 @@ get_task_key() {
   echo "/tasks_v2/${collection%s}/${owner}/${task}"
 }
 
-# Prints the workflow of a task as INSTANCE/EXECUTION, or nothing.
+# Prints the id of the workflow that runs a Control Plane task, as WORKFLOW_ID/EXECUTION_ID, or nothing.
 get_task_workflow() {
   local path="$1"
   local key
@@ -53,9 +53,9 @@ mark_database_failed() {
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
 
-# Updates the Control Plane's list of a database's resources if the last create or update task was cancelled. A
-# cancelled task does not record the instances and slots that it has created. The Control Plane would then never delete
-# them, and they would go on occupying ports and retaining WAL.
+# After a cancelled create or update task, corrects the Control Plane's list of the database's resources. A cancelled
+# task does not record the instances and slots that it has created. The Control Plane would then never delete them, and
+# they would go on occupying ports and retaining WAL.
 record_cancelled_task_resources() {
   local database="$1"
   local task workflow revision state

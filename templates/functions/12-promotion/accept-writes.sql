@@ -1,3 +1,3 @@
--- Lets clients write again, by removing the setting that refuse-writes.sql has made.
+-- Lets clients write again, by undoing the read-only setting of refuse-writes.sql.
 -- Writes: postgresql.auto.conf
 ALTER SYSTEM RESET default_transaction_read_only

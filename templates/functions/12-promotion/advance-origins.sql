@@ -1,9 +1,10 @@
--- Advances the replication origin of each subscription that is not streaming, so that the subscription resumes after
--- the last commit that this node has applied. Returns the providers for which that has failed.
--- This is needed because WAL replay does not advance a subscription's own origin: Spock 5 records an applied commit
--- under the provider's node id instead. The LSN under that id cannot be used either. Postgres keeps only the highest
--- one, which may predate the provider's replacement or promotion. So the LSN is read from the last commit record in the
--- local WAL.
+-- Makes each subscription that is not streaming resume after the last commit that this node has applied. It
+-- does so by advancing the subscription's replication origin. Returns the providers whose origin could not be
+-- advanced.
+-- This is needed because WAL replay does not advance a subscription's own origin: Spock 5 records an applied
+-- commit under the provider's node id instead. The LSN under that id cannot be used either. Postgres keeps only
+-- the highest LSN, which may predate the provider's replacement or promotion. So the LSN is read from the last
+-- commit record in the local WAL.
 -- Writes: pg_replication_origin_advance, and temporary objects
 CREATE TEMP TABLE stale AS
 SELECT node_name, node_id, sub_id, roident, roname, o.xmin AS created_by, NULL::pg_lsn AS target
@@ -12,8 +13,8 @@ JOIN pg_replication_origin AS o ON roname = sub_slot_name
 JOIN pg_replication_origin_status ON local_id = node_id
 WHERE remote_lsn > coalesce(pg_replication_origin_progress(roname, false), '0/0');
 
--- Deletes the subscriptions that need no correction from the table `stale`. Those are already streaming, or have
--- already reached their target LSN.
+-- Removes a subscription from the table `stale` if it needs no correction: it is already streaming, or has
+-- reached its target LSN.
 CREATE FUNCTION pg_temp.forget_streaming() RETURNS void LANGUAGE sql AS $$
   SELECT pg_stat_clear_snapshot();
   DELETE FROM stale WHERE target <= coalesce(pg_replication_origin_progress(roname, false), '0/0') OR EXISTS (
@@ -25,8 +26,8 @@ CREATE FUNCTION pg_temp.forget_streaming() RETURNS void LANGUAGE sql AS $$
 DO $$ DECLARE segment segments; deadline timestamptz := clock_timestamp() + interval '10 s';
 BEGIN
   PERFORM pg_temp.forget_streaming();
-  -- Advance no origin if any subscription forwards commits. A forwarded commit carries an LSN of the forwarding
-  -- node, which is useless for the subscription to the original node.
+  -- Leave all origins alone if any subscription receives forwarded commits. Such a commit has an LSN of the
+  -- forwarding node, which is no valid position in the original node's WAL.
   IF EXISTS (SELECT FROM spock.subscription WHERE sub_forward_origins <> '{}') THEN RETURN; END IF;
   FOR segment IN SELECT * FROM segments ORDER BY first DESC LOOP
     EXIT WHEN clock_timestamp() > deadline OR NOT EXISTS (SELECT FROM stale WHERE target IS NULL);

@@ -1,6 +1,7 @@
 # If the instances of a held node have diverged, each has commits that the others lack, and only the operator can decide
 # which becomes the primary. These functions show the operator which commits each choice would keep.
 
+# Compares the diverged instances of a node, and tells the operator how to choose the primary.
 report_diverged_instances() {
   local decision="$1"
   local scope pairs pair first second next_xid sql forks='' control_host line

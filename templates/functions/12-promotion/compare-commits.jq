@@ -1,6 +1,6 @@
 # Finds where the histories of two instances of one node have forked, and counts the commits on each side. Reads
-# {INSTANCE: {commits: ...}} with their results of list-commits.sql. Prints nothing if one has not answered. Otherwise
-# prints an object for each instance:
+# {INSTANCE: {commits: ...}}, the results of list-commits.sql. Prints nothing if either result is missing.
+# Otherwise prints an object for each instance:
 #   instance, other   the ids of this instance and of the other one
 #   forked_after      the time of the last commit that both have, or null if the fork is older than the listed commits
 #   own, received     how many commits only this instance has: those made on it, and those from other Spock nodes

@@ -1,5 +1,6 @@
-# Compares a newly promoted primary of $node with its subscriber $peer, to find which of the old primary's commits each
-# one has. Reads etcd's record of the promotion, and then the replication progress of $peer.
+# Finds which of the old primary's commits have reached the newly promoted primary of $node, and which have
+# reached its subscriber $peer. Reads etcd's record of the promotion, and then the replication progress of
+# $peer.
 # The result includes:
 #   is_ahead   whether $peer has received commits from the old primary that the promoted primary lacks
 #   time       the time of the last commit that both have, or null if $peer has applied none recently

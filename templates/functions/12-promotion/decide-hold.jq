@@ -5,13 +5,14 @@
 #   - the operator has given --promote, whose value is $named
 #   - the host is fenced, and a survivor has all the WAL that the old primary had reported to etcd
 # Reads the node, its instances' answers, and the list of servers that still run the old cluster. Prints the node with
-# an `outcome`: the first match in the list at the end of this program. `missing` lists the instances that cause it.
+# an `outcome`: the first match in the list at the end of this program. `missing` names the instances responsible.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
 def outcome($outcome; condition; $missing): select(condition) | {$outcome, $missing};
 
-# An instance should answer soon if its Patroni is running, or if its data is on this host.
+# True if an instance is expected to answer soon. That is so if its Patroni is running, or if its data is on
+# this host.
 def is_expected: .is_registered or .has_data;
 
 # An instance that is still replaying WAL may have more commits than it reports. It is therefore compared with
@@ -19,7 +20,8 @@ def is_expected: .is_registered or .has_data;
 def is_comparable: .state and ((.id | is_named) or (.state.is_replaying | not));
 
 # True if the instance has all the WAL that the old primary had reported to etcd. Positions are comparable only
-# on the same timeline. With synchronous replication, the instance must also have been a synchronous one.
+# on the same timeline. With synchronous replication, it must also have been the primary or a synchronous
+# standby.
 def has_published_commits($node):
   .state.timeline == $node.timeline and $node.position and .state.position >= $node.position
   and ($node.synchronous == null or IN(.id; $node.synchronous[]));
@@ -61,8 +63,8 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
   | {winner: ., outdated: list_instances_with_extra_commits($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best
 
-# $is_uncompared is true if a query to compare two instances has failed. The caller then retries, so that a failed
-# query never forces the operator to choose, or sets an instance's data aside.
+# $is_uncompared is true if a query that compares two instances has failed. The caller then retries. Otherwise a
+# mere query failure could force the operator to choose, or cause an instance's data to be set aside.
 | any($answered[] as $one | $answered[] | select(.id != $one.id and .state.commits) | . as $other
   | $one | has("contains:\($other.id)"); not) as $is_uncompared
 

@@ -1,10 +1,11 @@
-# Tells the operator how to choose a primary among the diverged instances of a node. Reads the result of decide-hold.jq,
-# and then the results of compare-commits.jq. An instance is recommended only if it has every commit that was made on
-# the others. A higher timeline or WAL position is not enough, because it does not imply more application commits.
-# $control_host is the host from which the scripts can stop any instance. systemd has no such host, so there it is
-# empty.
+# Tells the operator how to choose a primary among the diverged instances of a node. Reads the result of
+# decide-hold.jq, and then the results of compare-commits.jq. An instance is recommended only if it has every
+# commit that originated on the other instances. A higher timeline or WAL position is not enough, because it
+# does not imply more application commits. $control_host is the host from which the scripts can stop any
+# instance. systemd has no such host, so there it is empty.
 def time: if . == null then "an unknown time" else floor | todate end;
 def commits($count): "\($count) commit\(if $count == 1 then "" else "s" end)";
+# Describes when an instance diverged, and how many commits only that instance has.
 def describe_fork: "forked after \(.forked_after | time), "
   + "\(if .is_complete then "" else "at least " end)\(commits(.own)) of its own since then"
   + if .received > 0 then " and \(.received) from other nodes" else "" end;

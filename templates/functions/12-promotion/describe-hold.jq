@@ -6,6 +6,7 @@ def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
   + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
 def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+# Says why an instance has not finished replaying its WAL.
 def describe_wait: {RecoveryApplyDelay: "it is delayed by recovery_min_apply_delay",
   RecoveryPause: "its replay is paused, until SELECT pg_wal_replay_resume()",
   RestoreCommand: "it is waiting for its restore_command, so check its backup repository"}[.state.replay_wait // ""]

@@ -1,5 +1,5 @@
-# Describes the possible effects of the promote script. The operator sees these lines in the confirmation prompt of that
-# script, and of every script that starts it.
+# Describes the possible effects of the promote script. The operator sees them in its confirmation prompt, and in the
+# prompt of every script that calls it.
 
 # Tells the operator, for the confirmation prompt, that an instance of each held node may be promoted.
 announce_held_nodes() {

@@ -1,6 +1,7 @@
--- Runs on a subscriber, and returns the end of a period in which it may have skipped a provider's commits. The period
--- begins at the parameter `after`, and ends just before the next commit that was applied from that provider. If no such
--- commit exists, it ends at the parameter `caught_up`: the provider's time when the subscriber had caught up.
+-- Runs on a subscriber, and returns the end of a period in which it may have skipped a provider's commits. The
+-- period begins at the parameter `after`, and ends just before the next commit that was applied from that
+-- provider. Without such a commit, the period ends at the parameter `caught_up`: when the subscriber caught up,
+-- by the provider's clock.
 SELECT to_jsonb(coalesce(extract(epoch FROM min(c.timestamp) - interval '1 us')::text, :'caught_up'))
 FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
   generate_series(greatest(next - 1000000, 3), next) AS id,

@@ -1,5 +1,6 @@
-# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the held
-# nodes, the quarantined instances on $host, and each node with an unfinished promotion where one of these is true:
+# Lists the work that the promote script can do now. Reads the result of read_etcd_database_state. Prints the
+# held nodes, and the quarantined instances on $host. Also prints a node with an unfinished promotion in two
+# cases:
 #   - the new primary still has to be prepared for writes
 #   - a subscriber still has to be compared with the new primary, and now has a primary itself or has been removed
 . as {$instances, patroni: $keys}

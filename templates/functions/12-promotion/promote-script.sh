@@ -1,4 +1,4 @@
-# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+# These functions run promote.sh if it may have work to do. No other script promotes a replica.
 
 # Runs the promote script if a node is held, an instance is quarantined, or a promotion is unfinished. This host's files
 # are checked first, because that is faster than asking etcd, and a held node accepts no writes while it waits.
@@ -8,6 +8,7 @@ run_promote_script_if_needed() {
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
+# Runs the promote script if etcd lists an unfinished promotion. No further instance is promoted.
 resume_unfinished_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)

@@ -7,7 +7,7 @@
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Holds each node with replicas in which a promotion would be unsafe. The restore plan's rule decides which nodes:
+# Puts a hold on each node in which a promotion would be unsafe. The `rule` in the restore plan selects those nodes:
 #   hold-all         every node with replicas
 #   keep-primaries   the same, except where the restore plan lists the primary's host as still running
 block_unsafe_promotions() {
@@ -28,8 +28,8 @@ block_unsafe_promotions() {
   done <<<"${nodes}"
 }
 
-# Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
-# backup may be out of date, so after restoring one the primaries are saved as unknown.
+# Saves each node's primary at the time of the restore, so that a rollback can tell whether the primary has changed. A
+# backup may be out of date, so after a restore from a backup the primaries are saved as unknown.
 record_restored_leaders() {
   local nodes
   if is_restored_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
@@ -63,7 +63,7 @@ END
 }
 
 # Makes a held node wait for the instances on its fenced hosts too, by clearing its list of fenced hosts. Call this if
-# the old cluster turns out to be running, because those instances may then have gained newer commits.
+# the old cluster turns out to be running, because those instances may then have newer commits.
 make_hold_wait_for_fenced_hosts() {
   local scope="$1" decision="$2"
   local record
@@ -130,9 +130,9 @@ list_recorded_promotion_holds() {
   { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u | sort -V
 }
 
-# Prints the nodes that are still held. Normally only etcd counts, because this host's files in plan-recovery/holds/ can
-# list a hold that another host has ended. After a rollback has stopped instances, those files count too. They then list
-# the nodes that will be held again when the instances start.
+# Prints the nodes that are still held, according to etcd. This host's files in plan-recovery/holds/ are normally
+# ignored, because another host may have ended a hold. The exception is a rollback that has stopped instances. The files
+# then list the nodes to hold again when those instances start.
 list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then

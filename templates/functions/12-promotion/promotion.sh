@@ -1,7 +1,7 @@
 # Ends a promotion hold by making the most advanced instance the primary.
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances are queried, and the one with the latest commits of all the others is promoted. If an instance
+# Rule: the scripts query the instances, and promote one that has every other instance's latest commits. If an instance
 # cannot be queried, the node stays held. The operator can choose to go on without that instance. The scripts also go on
 # if its host is fenced and a surviving instance had caught up.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
@@ -21,8 +21,8 @@ lift_promotion_holds() {
     promote_held_nodes_when_ready "${scopes}"
     wait
     records=$(read_etcd_database_state)
-    # Keep the quarantined instances out while any new primary still has default_transaction_read_only on. A replica
-    # that Patroni copies from such a primary would inherit the setting.
+    # Do not end any quarantine while any new primary still has default_transaction_read_only on. A replica that Patroni
+    # copies from such a primary would inherit the setting.
     if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then release_quarantined_instances "${records}"; fi
   fi
   finish_promotions "${records}"
@@ -203,5 +203,5 @@ report_promotion_decision() {
     <<<"${decision}" | while IFS= read -r line; do info "${line}"; done
 }
 
-# Prints the host's name if the operator may be advised to remove it, because it is not known to be up.
+# Prints the host's name unless the host is known to be up. Messages suggest removing only such hosts.
 print_host_if_removable() { print_host_removal_advice "$1" "$1"; }

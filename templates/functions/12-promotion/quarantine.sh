@@ -7,9 +7,9 @@
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves in etcd where the WAL of
-# the node's primary ends, from the argument `record`: {timeline, position, history}. Before the instance may rejoin,
-# its own WAL is checked for commits beyond that point.
+# Quarantines an instance: revokes its etcd role, so that Patroni cannot start it. Also saves the argument `record` in
+# etcd: {timeline, position, history}, the end of the primary's WAL. Before the instance may rejoin, its own WAL is
+# checked for commits beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
@@ -38,9 +38,9 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# Quarantines the replicas on lost hosts, for a node whose primary has survived. This is a precaution against a network
-# partition that cut this host off before the other servers failed. One of those replicas may then have been promoted,
-# and the restored etcd data would not show it.
+# Quarantines the replicas on lost hosts, for a node whose primary has survived. This is a precaution: a network
+# partition may have cut this host off before the other servers failed. One of those replicas may then have been
+# promoted, and the restored etcd data would not show it.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -82,7 +82,7 @@ release_quarantined_instances() {
     # A missing pgdata may only mean that its disk is not mounted. That disk may have unique commits, so the instance
     # stays quarantined.
     if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
-      warn "${id} stays out of ${database}, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
+      warn "${id} stays quarantined, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
 for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
@@ -101,6 +101,7 @@ for good, create the empty directory. Then run bash recover.sh again"
   done
 }
 
+# Sets aside the data of an instance that may have commits which its primary lacks, and reports why.
 move_diverged_pgdata_aside() {
   local database="$1" instance="$2" directory="$3" verdict="$4"
   local target place
@@ -108,7 +109,7 @@ move_diverged_pgdata_aside() {
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
     # Save no warning about lost rows, because all the extra commits came from other Spock nodes, which still have them.
-    # record_skipped_commits checks whether the new primary has received them since.
+    # record_skipped_commits checks whether the new primary has received those commits too.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   elif [[ "${verdict}" == 'own' ]]; then
     warn_and_record_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"

@@ -24,8 +24,8 @@ select_instances_to_stop() {
   fi
 }
 
-# Exits unless each instance that Patroni could wrongly promote after the rollback can be stopped, or is confirmed as
-# stopped. The operator confirms a stopped instance with --stopped.
+# Exits unless each possibly outdated instance can be stopped from here, or is confirmed as stopped with --stopped.
+# Patroni could wrongly promote such an instance after the rollback.
 require_stoppable_instances() {
   local scope instance host
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
@@ -49,7 +49,7 @@ stop_outdated_instances() {
 }
 
 # Deletes this host's list of held nodes (the files in plan-recovery/holds/), because a rollback discards the holds in
-# etcd. If the rollback has stopped an instance of a node, that node's file stays, because it will be held again.
+# etcd. A node's file stays if the rollback has stopped one of its instances, because that node will be held again.
 delete_obsolete_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do

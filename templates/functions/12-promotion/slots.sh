@@ -44,7 +44,7 @@ rename_slots_before_promotion() {
   if [[ "${peers}" == '{}' ]]; then return 0; fi
 
   # Record the promotion in etcd before renaming the slots, so that a rerun after an interruption knows to rename them
-  # back. Record it again afterwards, because only then is it known which slots could be kept.
+  # back. Update that record after the renaming, which shows which slots could be kept.
   earlier=$(get_promotion_progress "${scope}") || abort
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
@@ -109,7 +109,7 @@ make_promoted_node_writable() {
   if [[ -z "${fields}" ]]; then return 0; fi
   read -r missing may_lag instances <<<"${fields}"
   name=$(retry_once get_database "${database}" | jq -r .spec.database_name) || die_database_unreadable "${database}"
-  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
+  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_promoted_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
   fi
@@ -138,13 +138,13 @@ make_promoted_node_writable() {
   save_promotion_progress "${scope}" "${record}"
   info "${primary} is now the primary of ${scope}"
   if [[ -n "${standbys}" ]]; then
-    warn "commits on ${scope} wait for a synchronous standby (${standbys}). Bring one back, or see no-primary.md"
+    warn "commits on ${scope} wait for a synchronous standby (${standbys}). Start a standby, or see no-primary.md"
   fi
 }
 
 # Prints `primary INSTANCE HISTORY STANDBYS` once the instance in Patroni's leader key has left recovery. HISTORY is the
 # checksum of its timeline's history file. STANDBYS is empty unless commits are waiting for a synchronous standby.
-probe_primary() {
+probe_promoted_primary() {
   local scope="$1"
   local leader
   leader=$(get_record "/patroni/${scope}/leader") || return

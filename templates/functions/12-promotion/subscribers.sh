@@ -2,8 +2,8 @@
 #
 # Problem: a peer may have commits of the old primary that the promoted replica lacks, or may lack some that the replica
 # has. Spock notices neither case.
-# Rule: before a peer gets its slot back, the two nodes are compared, and any missing commits are recorded for a repair.
-# The peer's subscription is then moved to the last commit that both nodes have.
+# Rule: before a peer may use its slot again, it is compared with the promoted node, and any missing commits are
+# recorded for a repair. The peer's subscription is then moved to the last commit that both nodes have.
 # Reason: from any other position, the peer would skip new commits or apply old ones twice.
 
 # Continues every unfinished promotion: prepares the new primary for writes, and lets the other Spock nodes replicate
@@ -33,7 +33,7 @@ resume_subscribers() {
   fi
   { read -r name && read -r _ && read -r primaries && read -r unanswered && mapfile -t pairs; } <<<"${plan}"
   if [[ "${unanswered}" != '-' ]]; then
-    info "Not answering yet: ${unanswered} of database ${database}. A later step resumes the replication with the new primary"
+    info "Not answering yet: ${unanswered} of database ${database}. A later step resumes their replication with the new primary"
   fi
   if [[ -z "${primaries}" ]]; then return 0; fi
   advance_subscription_origins "${database}" "${name}" "${primaries}"
@@ -49,8 +49,8 @@ resume_subscribers() {
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
     resumed+=("${pair}")
   done </dev/null
-  # Look for skipped commits only after every slot has its name back. The check needs replication in both directions,
-  # and if both nodes were promoted, both have a renamed slot.
+  # Look for skipped commits only after every slot has its normal name again. The check needs replication in both
+  # directions, and two promoted nodes each have a renamed slot for the other.
   for pair in "${resumed[@]}"; do
     read -r scope peer own theirs _ <<<"${pair}"
     record_skipped_commits "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
@@ -87,12 +87,13 @@ require_promotions_finished() {
     '[to_entries[] | select(IN(.key; $nodes[]) and IN(.value.peers | keys[]; $nodes[])).key] | join(", ")')
   if [[ -n "${unchecked}" ]]; then
     die 75 "${unchecked} of database ${database} has been promoted, and not yet compared with the other surviving nodes" \
-      'check that they are up and replicate, then run bash recover.sh'
+      'check that those nodes are up and replicating, then run bash recover.sh'
   fi
 }
 
-# Gives the subscriber `peer` its replication slot on a promoted node back. The argument `own` is the promoted node's
-# primary. The argument `theirs` is the subscriber's primary, or the word `removed` if it has left the database.
+# Lets the subscriber `peer` replicate from a promoted node again, by restoring the name of its slot. The argument `own`
+# is the promoted node's primary. The argument `theirs` is the subscriber's primary, or the word `removed` if it has
+# left the database.
 resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
@@ -182,8 +183,8 @@ find_end_of_skipped_commits() {
   ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
 }
 
-# Checks whether a subscriber has skipped commits of a provider after a promotion. First finds the period for which the
-# subscriber has none of the provider's commits. If the provider did commit in that period, prints {node, origin, after,
+# Checks whether a subscriber has skipped commits of a provider after a promotion. First finds the period in which the
+# subscriber applied no commit of that provider. If the provider did commit in that period, prints {node, origin, after,
 # before}: the subscriber, the provider, and the start and end of the period. Otherwise prints nothing.
 find_skipped_commits() {
   local database="$1" name="$2" direction="$3"

@@ -14,8 +14,8 @@ probe_diverged_commits() {
   read -r is_diverged timeline position history <<<"${fields}"
   if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
 
-  # Look for a promotion that the new primary knows nothing about. Every promotion writes a timeline history file. The
-  # sign is a file for a later timeline than the new primary's, or a different file for the same timeline.
+  # Look for a promotion that the new primary knows nothing about. Every promotion writes a timeline history file. So
+  # look for a file with a later timeline than the new primary's, or with the same timeline but other contents.
   for file in "${wal}"/*.history; do
     if [[ ! -e "${file}" ]]; then continue; fi
     checksum=$(sha256sum <"${file}") file="${file##*/}"
@@ -25,8 +25,8 @@ probe_diverged_commits() {
       echo possible && return
     fi
   done
-  # A quarantine has no WAL position if the node's primary survived. This instance was then a replica, and the loop
-  # above shows that it was never promoted. So it cannot have commits of its own.
+  # If the node's primary survived, no WAL position was saved with the quarantine. This instance was then a replica, and
+  # the loop above shows that it was never promoted. So it cannot have commits of its own.
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
 }
 

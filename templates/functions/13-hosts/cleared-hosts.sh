@@ -14,7 +14,8 @@ record_old_data_set_aside() {
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
-# Withdraws each given host's confirmation, in etcd, that it has set the data of its dropped instances aside.
+# Deletes each given host's etcd key plan-recovery/cleared/HOST. That key confirms that the host has set aside the data
+# of its dropped instances.
 delete_old_data_set_aside_keys() {
   local hosts="$1"
   local host
@@ -22,7 +23,7 @@ delete_old_data_set_aside_keys() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# Prints the work that is left in setting aside the data of this host's dropped instances, or nothing:
+# Prints nothing once this host has set aside the data of its dropped instances. Until then, prints:
 #   - on the recovery host, the directories to move
 #   - on any other host, the databases that are waiting for this host to confirm the move in etcd
 # The recovery host need not confirm anything, because the script that re-adds instances runs there and sees the disk.
@@ -49,6 +50,7 @@ list_dropped_instance_directories() {
   done
 }
 
+# Tells the operator, for the confirmation prompt, that this host's dropped instances will be set aside.
 announce_dropped_instances() {
   local records="$1"
   local work directories
@@ -59,6 +61,7 @@ announce_dropped_instances() {
   announce_planned_effect "${HOST}" ready-for-copies 'is marked as ready to get its dropped instances back. A later step copies them from other nodes'
 }
 
+# Sets aside the data of this host's dropped instances, and confirms that in etcd.
 move_dropped_instances_aside() {
   local records directories RECOVERY_ID RUN_DIR
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)

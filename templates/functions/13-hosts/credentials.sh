@@ -27,8 +27,8 @@ make_credentials_synchronous() {
   fi
 }
 
-# Tells the operator of a client host to run sync after the join. A script on the recovery host joins a client host, and
-# cannot flush that host's disk. A server needs no such advice, because its own join script flushes the disk.
+# Tells the operator to run sync on a client host once it has joined. The script that adds a client host runs on the
+# recovery host, and so cannot flush the client's disk. A server's join script runs locally and flushes the disk itself.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"

@@ -2,8 +2,8 @@
 # ID in etcd. Normally phase 4 writes that ID, but no phase runs in such a cluster, so these functions write it.
 
 # Exits unless the cluster has quorum, is not split in two, and has no unfinished recovery. Unlike
-# require_restored_cluster, this also accepts a cluster that this bundle has not restored. Such a cluster still needs a
-# recovery ID in etcd, so MUST_PUBLISH_RECOVERY_ID is set.
+# require_restored_cluster, this also accepts a cluster that this bundle has not restored. In that case it sets
+# MUST_PUBLISH_RECOVERY_ID, because the scripts need a recovery ID in etcd.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -33,11 +33,12 @@ require_no_split_cluster() {
   for host in "${OTHER_SERVERS[@]}"; do
     if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
       die 78 "${host} is not a voting member, so a recovery may be unfinished" \
-        'finish it with the recover.sh of the bundle that began it'
+        'finish that recovery with recover.sh, from the bundle that began it'
     fi
     if [[ "${STATE_OF["${host}"]}" != 'serving' ]]; then continue; fi
     other=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_recovery_id_from_etcd) \
-      || die 75 "could not tell whether ${host} serves the same cluster" 'run this script again in a minute'
+      || die 75 "could not tell whether ${host} serves the same cluster as this host" \
+        'run this script again in a minute'
     if [[ "${other}" != "${published}" ]]; then
       die 78 "split brain: ${host} and ${HOST} serve different clusters" \
         'run bash recover.sh, without options, on the servers that have not rejoined since the recovery'

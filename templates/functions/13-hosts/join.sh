@@ -25,6 +25,7 @@ require_host_not_registered() {
   fi
 }
 
+# Sets the given old Control Plane files aside, so that this host can join the cluster as a new host.
 prepare_host_to_join_as_new() {
   begin_or_resume_recovery
   record_machine_id

@@ -1,3 +1,4 @@
+# Tells the operator, for the confirmation prompt, what happens to the instances of a returning host.
 announce_returning_instances() {
   local records effects
   records=$(read_etcd_database_state)

@@ -7,8 +7,9 @@
 #   pending     HOST was set up, but has left the cluster. The script has not succeeded on the new machine yet
 # Reason: a cluster that was never set up has no such key, so a recovery installs nothing that its owner has not chosen.
 
-# Prints whether a server is set up with timers, according to etcd: installed, removed, pending, or nothing.
-get_set_up_state() {
+# Prints the state of a server's backup and monitoring timers, according to etcd: installed, removed, pending, or
+# nothing.
+get_timer_state() {
   local host="$1"
   read_etcd get --print-value-only "plan-recovery/set-up/${host}"
 }
@@ -23,7 +24,7 @@ has_backup_timer() { [[ -e "/etc/systemd/system/plan-${CLUSTER}-${HOST}-snapshot
 
 # Succeeds if this server should have backup and monitoring timers, but still lacks them. The argument `state` is the
 # value of its etcd key plan-recovery/set-up/HOST. The timers can be missing even if the key says `installed`. That
-# happens when the recovery host is a new machine, because only removing a host changes its key to `pending`.
+# happens if the recovery host is a new machine: it was never removed, so its key never became `pending`.
 is_set_up_due() {
   local state="$1"
   [[ "${state}" == 'pending' ]] || { [[ "${state}" == 'installed' ]] && ! has_backup_timer; }
@@ -35,18 +36,18 @@ record_replacement_needs_timers() {
   local host="$1"
   local state
   if ! is_one_of "${host}" "${SERVERS[@]}"; then return 0; fi
-  state=$(get_set_up_state "${host}")
+  state=$(get_timer_state "${host}")
   if [[ "${state}" == 'installed' ]] || { [[ -z "${state}" ]] && has_backup_timer; }; then
     # When: that server had backup timers
     save_set_up_state "${host}" pending
   fi
 }
 
-# Records in etcd that this server has backup timers. This is done before the first backup, so that the backup includes
-# that key. On a replacement machine, the key stays `pending` until the first backup has succeeded.
+# Records in etcd that this server should have backup timers. This is done before the first backup, so that the backup
+# includes that key. On a replacement machine, the key stays `pending` until the first backup has succeeded.
 record_timers_wanted() {
   local state
-  state=$(get_set_up_state "${HOST}")
+  state=$(get_timer_state "${HOST}")
   if is_set_up_due "${state}"; then state='pending'; else state='installed'; fi
   save_set_up_state "${HOST}" "${state}"
 }

@@ -1,4 +1,4 @@
--- Checks whether a new node could be copied from this node, by reading only the catalogs. Returns:
+-- Checks whether a new node could be copied from this node. Reads only the system catalogs. Returns:
 --   blockers   the problems found, as [{text, is_blocking}]. The copy will fail if is_blocking, and else may fail
 --   needs      the versions of Postgres and of the extensions that the new node's host must have installed
 --   offset     the UTC offset of the session's time zone

@@ -1,4 +1,5 @@
-# Reads a database, and prints whether Spock truncates or alters the database's name when it builds slot names.
+# Reads a database's description, and prints whether Spock truncates or alters the database's name in slot
+# names.
 include "slot-names";
 
 .spec.database_name | is_respelled_by_spock

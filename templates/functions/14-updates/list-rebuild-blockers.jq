@@ -8,32 +8,32 @@ def blocking($text): {$text, is_blocking: true};
 def risk($text): {$text, is_blocking: false};
 
 input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$results[] | objects] as $answers
-| def judge_name: select($survivors > 1 and ($accepts_any_name | not))
+| def find_name_blocker: select($survivors > 1 and ($accepts_any_name | not))
     | select($spec.database_name | is_valid_in_slot_name | not)
     | blocking("with the name \($spec.database_name), the Control Plane can add nodes only if a single node is left: "
       + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
 
-  def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
+  def find_version_blockers: ($spec | ., .nodes[] | .postgres_version | strings) as $version
     | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
     | [.supported_pgedge_versions[]
       | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
     | select(IN($version; $offered[]) | not)
     | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
 
-  def judge_control_plane: select($has_scripts == false)
+  def find_old_control_plane_risk: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
   # Warns if Postgres and the Control Plane have different time zones. A new node is copied from one survivor, and
   # replication from each other survivor begins at a timestamp. The Control Plane sends that timestamp without a
   # time zone, so Postgres would misread it.
-  def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
-    | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
+  def find_time_zone_risk: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
+    | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so copying a node can stall for hours: "
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
 
-  def judge_missing_answers: select($survivors > 0 and $answers == [])
+  def find_unchecked_schema_risk: select($survivors > 0 and $answers == [])
     | risk("its schema could not be checked, because no instance answers queries from \($host)");
 
-{blockers: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_missing_answers,
-  $answers[].blockers[]]
+{blockers: ([find_name_blocker, find_version_blockers, find_old_control_plane_risk, find_time_zone_risk,
+  find_unchecked_schema_risk, $answers[].blockers[]]
   | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique),
   is_unanswered: ($results != [] and $answers == [])}

@@ -58,7 +58,7 @@ require_unchanged_spec() {
   current=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
   if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
     die 75 "the spec of database ${database} has changed since this script read it" \
-      'run this script again, which starts from the new spec'
+      'run this script again, so that it reads the new spec'
   fi
 }
 
@@ -98,8 +98,8 @@ get_last_database_update() {
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 
-# Prints the API task of an earlier run that sent the same database update, unless that task has failed. The current
-# spec shows what the earlier run has sent, because the API stores a spec as soon as it accepts the request.
+# If an earlier run has sent the same database update, prints the id of that update's task. A failed task is ignored.
+# The current spec shows what the earlier run has sent, because the API stores a spec as soon as it accepts the request.
 find_update_to_resume() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -9,7 +9,7 @@ def last_commit: (.last_applied | values | tonumber | floor | todate) // .commit
 # Selects the surviving nodes that have received the most commits from a lost node. Compares commit timestamps if
 # every survivor has one, and otherwise LSNs. LSNs are less exact, because they also advance with Spock's sync
 # events and with transactions that replicate no rows.
-def find_complete:
+def most_complete:
   if all(.last_applied) then
     (map(.last_applied | tonumber) | max) as $last | map(select(.last_applied | tonumber == $last))
   else
@@ -20,7 +20,7 @@ def describe_loss($origin; $complete): {node, $origin, after: (.received_at_leas
   before: ($complete | map(.received_until // 0 | tonumber) | max)};
 def compare($lost):
   map({node} + .progress[$lost] | .lsn = ([.lsn, .recorded_lsn] | max))
-  | map(select(.lsn == null)) as $unknown | find_complete as $complete | ($complete | map(.lsn) | max) as $highest
+  | map(select(.lsn == null)) as $unknown | most_complete as $complete | ($complete | map(.lsn) | max) as $highest
   | def distance: if .lsn < $highest then "\($highest - .lsn) bytes of WAL behind" else "behind" end;
   if $unknown != [] then
       {incomplete: ., is_unknown: true, finding: "could not determine how much \($unknown | names) received from \($lost)"}

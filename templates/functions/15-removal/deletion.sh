@@ -6,6 +6,7 @@
 # instances from the Control Plane's state in etcd, and has the API delete the rest.
 # Reason: the API then has nothing to do on the lost hosts, and deletes no data directory.
 
+# Succeeds if the database has an instance on a host other than the given hosts.
 has_node_on_other_hosts() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -54,6 +55,7 @@ require_consent_to_delete() {
     "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
 }
 
+# Succeeds if the database's spec sets a locale.
 has_locale() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,6 +1,7 @@
-# Describes what removing the lost hosts destroys, for the confirmation prompt. Each lost host has its own removal
-# script. The first of those scripts takes all lost hosts out of the databases, so its prompt names them all.
+# Describes, for the confirmation prompt, what is destroyed when the lost hosts are removed. Each lost host has its own
+# removal script. The first of those scripts takes all lost hosts out of the databases, so its prompt names them all.
 
+# Tells the operator, for the confirmation prompt, which hosts will be replaced or retired.
 announce_lost_hosts() {
   local target="$1" lost_hosts="$2"
   local host hosts=''
@@ -18,6 +19,7 @@ announce_lost_hosts() {
   add_irreversible_effect "removing ${hosts//,/, }"
 }
 
+# Tells the operator, for the confirmation prompt, which nodes and databases the removal destroys.
 announce_dropped_nodes() {
   local database effects nodes names
   local -a dropped=()
@@ -41,8 +43,8 @@ announce_dropped_nodes() {
   if [[ -n "${names}" ]]; then add_irreversible_effect "dropping ${names}"; fi
 }
 
-# Prints what removing the lost hosts does to a database. The argument `filter` is a jq filter that selects `.effects`
-# or `.dropped` from the output of jq_assess_removal.
+# Prints how the removal of the lost hosts affects a database. The argument `filter` is a jq filter that selects
+# `.effects` or `.dropped` from the output of jq_assess_removal.
 assess_host_removal() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,4 +1,4 @@
-# Reads a database from the API, and prints it as it will be once $hosts and the node named $rebuilt are removed.
+# Reads the API's description of a database, and prints it without $hosts and without the node named $rebuilt.
 include "remove-hosts";
 
 ($hosts / ",") as $hosts | remove_hosts($hosts; $rebuilt)

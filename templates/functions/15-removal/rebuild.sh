@@ -33,6 +33,7 @@ is_node_dumped_and_removed() {
   [[ -z "${hosts}" ]] && has_marker_file "dumped.${database}.${node}"
 }
 
+# Exits unless the node that --rebuild names can be dumped, dropped and copied again from another node.
 require_rebuildable_node() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -65,7 +66,7 @@ require_room_for_dump() {
   free=$((free / 1024))
   if ((needed == 0 || needed > free)); then
     die 78 "a dump of database ${database} may not fit into the ${free} MB that are free in ${DATA_DIR}" \
-      "check that its nodes answer, and make room for twice their size, ${needed} MB"
+      "check that its nodes answer, and free twice the size of the database, ${needed} MB"
   fi
 }
 

@@ -6,8 +6,8 @@ input as {$spec} | input as {$instances} | input as {$source_node} | input
 | .voters = $voters / "\n" | .size = ($size // .size)
 | ($rebuilt / "," - $hosts / ",") as $staying | ($hosts / "," + $staying) as $leaving
 | reduce ([$spec | .nodes, .services | .[]?.host_ids[] | select(IN($leaving[]))] | unique[]) as $host (.;
-  # A host with is_postponed has rejoined, but is still waiting for some of its instances and services. The spec
-  # lacks those, so they are taken from the host's earlier entry in the list.
+  # The flag is_postponed means that a host has rejoined, but still lacks some of its instances and services.
+  # Those are not in the spec yet, so they are taken from the host's earlier entry.
   ((.hosts[$host] | select(.is_postponed)) // $spec) as {$nodes, $services}
   | .hosts[$host] = {$nodes, $services, $source_node, instances: [$instances[]? | select(.host_id == $host).id]}
     + if IN($host; $staying[]) then {is_rebuilt: true} else {} end)

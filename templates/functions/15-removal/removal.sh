@@ -29,14 +29,15 @@ require_hosts_down() {
   done
 }
 
+# Prints the host's name if none of its Control Plane and etcd ports is open.
 print_host_if_ports_closed() {
   local host="$1"
   probe_lost_host "${host}" | sed -n "s/^closed\$/${host}/p"
 }
 
 # Exits unless every other host that is declared lost is down too.
-# Hosts that have already been removed are skipped: this run takes nothing from them, and their replacements may already
-# be starting.
+# A host that has already been removed is skipped. It has nothing left to drop, and its replacement may already be
+# starting.
 require_other_hosts_down() {
   local target="$1" lost_hosts="$2"
   local host others=''
@@ -73,8 +74,8 @@ probe_lost_host() {
   echo "${listening:-closed}"
 }
 
-# Exits with "already done" if the host's removal is complete. That needs three things to be gone: the host's entry in
-# the API, its etcd member, and the operator's saved decision to replace or retire it.
+# Exits with "already done" if the host's removal is complete. Three things must be gone: the host's record in the
+# Control Plane, its etcd member, and the operator's saved decision to replace or retire it.
 exit_if_host_removed() {
   local host="$1"
   local state members record
@@ -223,7 +224,7 @@ wait_for_primaries() {
   fi
 }
 
-# Exits unless the database updates that removing the host would trigger can succeed.
+# Exits unless the database updates triggered by the host's removal can succeed.
 # Since Control Plane 1.0, removing a host updates every database that is available, degraded or failed. The removal
 # would therefore hang if any of those databases had a host that is down.
 require_host_removal_can_finish() {
@@ -375,7 +376,7 @@ clear_finished_removal_updates() {
   done
 }
 
-# Removes a host from the Control Plane. Then removes any etcd member that the host still has, as after a failed join.
+# Removes a host from the Control Plane. Then removes its etcd member if one is left, for example by a failed join.
 remove_host_from_cluster() {
   local host="$1"
   local state task=''
@@ -409,9 +410,9 @@ exit_with_retry_status() {
   exit 75
 }
 
-# Records which etcd voting members remain after a host is removed. Control Plane 1.0 then rewrites every patroni.yaml
-# with only those members, and does not add a server that joins later. The saved list tells a later script which
-# databases need another update to add that server.
+# Records which voting members of etcd remain after a host is removed. Control Plane 1.0 then rewrites every
+# patroni.yaml with only those members, and does not add a server that joins later. The saved list tells a later script
+# which databases need another update to add that server.
 record_remaining_voters() {
   local host="$1"
   local updates_databases voters database

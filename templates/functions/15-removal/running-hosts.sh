@@ -1,13 +1,13 @@
-# Keeps a host that has come back from losing its database instances.
+# Protects the database instances of a host that was declared lost, but is running again.
 #
 # Problem: the recovery keeps the Control Plane of a lost host stopped, so the API lists that host as down even after it
 # has booted with its disk. Its Postgres may then be running, with commits that no other node has.
 # Rule: if the host's old machine is seen running, the operator must confirm that its instances are to be dropped
 # anyway. That is done at the prompt or with --remove-running.
-# Reason: --replace declares that the disk is lost, and a running old machine shows that it is not. An answer from the
-# host's address shows nothing, because the replacement may already have that address.
+# Reason: --replace declares that the disk is lost, but a running old machine proves that the disk still exists. An
+# answer from the host's address shows nothing, because the replacement may already have that address.
 
-# Exits unless each host that is to lose database instances shows no sign that its old machine is still running.
+# Exits unless the old machine of each host appears to be off, if that host has database instances to drop.
 # At a terminal the check is skipped, because report_lost_hosts_still_up puts a warning into the confirmation prompt.
 require_old_machines_off() {
   local hosts="$1"
@@ -57,7 +57,7 @@ report_lost_hosts_still_up() {
   done <<<"${signs}"
 }
 
-# Prints HOST KIND EVIDENCE if a machine answers for a lost host: see find_evidence_host_is_up.
+# Prints HOST KIND EVIDENCE if a host that was declared lost appears to be running: see find_evidence_host_is_up.
 describe_lost_host_if_up() {
   local host="$1"
   if is_registered "${host}"; then printf '%s ' "${host}" && find_evidence_host_is_up "${host}"; fi

@@ -41,6 +41,7 @@ poll_replication_progress() {
   fi
 }
 
+# Queries a primary's replication progress into a file. Prints yes if the query has succeeded, or else no.
 probe_replication_progress() {
   local database="$1" instance="$2" name="$3"
   query_instance "${database}" "${instance}" "${name}" "${SQL_PROGRESS}" \
@@ -131,9 +132,9 @@ repair_surviving_nodes() {
   fi
 }
 
-# Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report.
-# Also deletes etcd's list of which node has missed which commits, because that list would become misleading. A new copy
-# of a survivor would lack the same commits, but would not be on the list.
+# Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report. Also
+# deletes etcd's list of the commits that each node has missed. That list would mislead, because a new copy of a
+# survivor would lack the same commits without being listed.
 accept_node_divergence() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

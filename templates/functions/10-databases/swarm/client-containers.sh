@@ -125,7 +125,8 @@ remove_psql_service() {
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
-# Removes the helper services for psql that this script is responsible for. A parent script removes its own.
+# Removes this script's helper Swarm services for psql. A service that the calling script started is left to that
+# script.
 remove_own_psql_services() {
   local file
   for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
@@ -148,7 +149,8 @@ run_in_temporary_service() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container for psql on the host of ${instance}" "Running|${ended}" \
+    probe_service_task "${service}" \
     && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null || return

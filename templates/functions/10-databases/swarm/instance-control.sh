@@ -11,6 +11,7 @@ get_instance_service() {
   docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
 }
 
+# Sets the replica count of an instance's Swarm service: 0 stops the instance, and 1 starts it.
 scale_instance() {
   local instance="$1" replicas="$2"
   local service

@@ -10,7 +10,7 @@ list_patroni_configs() {
 # Prints the databases that have a Patroni unit on this host.
 list_deployed_databases() { list_patroni_databases; }
 
-# There is nothing to remove on systemd: the units of a lost database were lost with its hosts.
+# There is nothing to remove on systemd. The database's units were on its hosts, and those hosts are lost.
 remove_database_services() { :; }
 
 # There is nothing to remove on systemd, where psql runs directly on the host and needs no helper service.
@@ -37,7 +37,7 @@ query_with_timeout() {
   run_postgres_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
 
-# Writes a dump in pg_dump's custom format.
+# Dumps an instance's database to a file, in pg_dump's custom format.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   local program

@@ -1,5 +1,5 @@
 # Corrects pg_service.conf after a host has moved to a new address. Spock looks up the other nodes in that file. The
-# Control Plane corrects it only in a database update, but the scripts need working replication before then. They use
+# Control Plane corrects it only in a database update, which is too late. Before that update, the scripts need
 # replication to check a promoted node, and to copy missing rows between the surviving nodes.
 
 # Makes each primary write the new addresses of moved hosts into its own pg_service.conf. This uses SQL so that it works

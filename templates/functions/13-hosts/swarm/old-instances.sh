@@ -5,9 +5,9 @@ list_instance_directories() {
   done
 }
 
-# Waits for the container of a dropped instance to stop. The instance's Swarm service was deleted when this host was
-# removed. So if a container keeps running, it belongs to a service that the cluster does not know about, and the
-# operator must stop it.
+# Waits for the container of a dropped instance to stop. Removing this host deleted every instance service that the
+# Control Plane knew of here. A container that keeps running therefore has a Swarm service unknown to the Control Plane,
+# and the operator must remove that service.
 stop_old_instance() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
