@@ -1,7 +1,7 @@
 # The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
 # jobs, and must not approve a similar difference later. So an ID is a hash of what the operator was shown, and can be
-# applied only once. etcd keeps each database's applied IDs. If a new repair would get an applied ID, the ID is hashed
-# again, so that the old command approves nothing.
+# applied only once. etcd keeps each database's applied IDs. If a new repair would get one of those IDs, its ID is
+# hashed again, so that the old command approves nothing.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approval_ids() {
@@ -23,8 +23,8 @@ record_approval_ids_as_applied() {
 }
 
 # Prints the ID that the operator must pass to --approve to accept a difference between nodes, or fails. The ID is a
-# hash of the argument `description`. make_id in offer-choices.sql does the same for row repairs, whose descriptions
-# never leave Postgres.
+# hash of the argument `description`. make_approval_id in offer-choices.sql does the same for row repairs, whose
+# descriptions never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash

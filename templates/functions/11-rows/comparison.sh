@@ -51,7 +51,7 @@ run_row_comparison_sql() {
   return "${status}"
 }
 
-# Terminates the Postgres sessions of a row comparison, because they would keep running after psql has exited. The
+# Terminates the Postgres sessions of a row comparison, which would otherwise keep running after psql has exited. The
 # script also calls this function when it exits.
 terminate_comparison_sessions() {
   local sql stopped
@@ -117,7 +117,7 @@ show_repair_plan() {
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
 
-# Prints queries that show the differing rows. They are not logged, because the keys in them may be personal data.
+# Prints queries that show the differing rows. The queries are not logged, because their row keys may be personal data.
 show_row_lookup_queries() {
   local database="$1"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
@@ -126,7 +126,7 @@ show_row_lookup_queries() {
 }
 
 # Writes a repair plan's row changes to the nodes, and saves the result in outcome.json. Each node logs its changes
-# under the name in the argument `repair`, for --undo. If `nodes_to_undo` is given, this undoes that repair instead.
+# under the name in the argument `repair`, for --undo. If `nodes_to_undo` is given, the repair is undone there instead.
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql

@@ -15,7 +15,7 @@ get_incident_age() {
 }
 
 # Prints when the incident began, in epoch seconds. This is normally the start of the current recovery. If other
-# recoveries were attempted in the 24 hours before, it is the start of the first attempt.
+# recoveries were attempted in the 24 hours before, the earliest attempt counts.
 get_incident_start() {
   local current first file began
   if has_marker_file id; then
@@ -40,6 +40,7 @@ publish_incident_start() {
   run etcdctl_timed put plan-recovery/began <<<"${RECOVERY_ID} ${began}"
 }
 
+# Prints the incident's start time as the recovery host saved it in etcd, or nothing if it is not there yet.
 get_published_incident_start() {
   read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
 }

@@ -3,8 +3,8 @@
 #   {node, origin, after, before}    the origin's commits between these two times
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# Records in etcd that a node has missed a range of another node's commits. The rows cannot be compared until all nodes
-# are up. By then, the replication positions that reveal the missed commits will have been overwritten.
+# Records in etcd that a node has missed a range of another node's commits. This must be saved now: rows are compared
+# only once all nodes are up, and by then the replication positions no longer show what was missed.
 record_missed_commits() {
   local database="$1" loss="$2"
   local name

@@ -11,7 +11,7 @@ require_valid_repair_options() {
   done
 }
 
-# Prints a database's nodes from an option of the form DB=NODE,DB=NODE, separated by commas.
+# Prints the nodes that an option names for one database, separated by commas. The option has the form DB=NODE,DB=NODE.
 get_node_from_option() {
   local flag="$1" database="$2"
   if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -19,8 +19,8 @@ get_node_from_option() {
     <<<"${OPTIONS["${flag}"]}"
 }
 
-# Prints the node that --source-of-truth names for a database, or nothing. Exits if that node is not in the argument
-# `nodes`, which lists the surviving nodes. The comparison would treat an unknown name as a node without any rows.
+# Prints the node that --source-of-truth names for a database, or nothing. Exits unless that node is a survivor, listed
+# in the argument `nodes`. Otherwise the comparison would treat a mistyped name as a node without any rows.
 get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices
@@ -39,6 +39,7 @@ is_comparison_requested() {
   is_listed "${database}" "${OPTIONS[--compare]:-}" || [[ ",${OPTIONS['--source-of-truth']:-}" == *",${database}="* ]]
 }
 
+# Succeeds unless --skip-rows was given.
 may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 
 # Runs the repair script for a database with this script's options, and returns its exit status.

@@ -10,6 +10,7 @@ compare_schemas() {
   read_schema_differences "$@"
 }
 
+# Reads each primary's schema once, and prints the differences. Fails if a primary does not answer.
 read_schema_differences() {
   local database="$1" database_name="$2" primaries="$3"
   local instances

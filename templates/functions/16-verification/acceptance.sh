@@ -2,18 +2,18 @@
 # can correct those findings, or accept them with --accept ID. The ID covers only the findings that were shown with it.
 # An acceptance expires when the finding disappears or the recovery ends. A finding that returns is reported again.
 
-# Updates the databases' verification reports (REPORTS) with the findings that the operator has accepted. A report with
-# further acceptable findings gets an --accept ID for them. The argument `mode` is normally `apply`. It is `preview` if
-# verification has not saved its new warnings about missing rows.
+# Marks the findings that the operator has accepted in the databases' verification reports (REPORTS). Any remaining
+# REPAIR or AT RISK findings get an ID for --accept. The argument `mode` is `apply`, or `preview` if verification has
+# not saved its new warnings about missing rows.
 mark_accepted_findings() {
   local mode="$1"
   local databases database report others id ids=''
-  # Offer an --accept ID only on the recovery host, because only recover.sh on that host takes the option. A database
-  # that is verified on another host cannot be queried from there, so its ID would be useless.
+  # Offer an --accept ID only on the recovery host, because only recover.sh on that host takes the option. Other hosts
+  # verify only databases that the recovery host cannot query, so an ID from them would be useless.
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 0; fi
   databases=$(jq -r 'select(.accepted_findings[0] or any(.findings[].status; IN("repair", "at risk"))).id' <<<"${REPORTS}")
   for database in ${databases}; do
-    report=$(identify_findings "${database}" "${mode}")
+    report=$(add_finding_identities "${database}" "${mode}")
     id=$(get_acceptance_id "${database}" "${report}")
     ids+=" ${id}"
     report=$(jq_mark_accepted -c --arg id "${id}" --arg given "${OPTIONS[--accept]:-}" <<<"${report}")
@@ -23,8 +23,9 @@ mark_accepted_findings() {
   warn_of_unknown_acceptance_ids "${ids}"
 }
 
-# Prints a database's verification report, with a stable identity for each finding that the operator can accept.
-identify_findings() {
+# Prints a database's verification report, and adds an `identity` to each finding that the operator can accept. A later
+# run uses the identity to recognize an accepted finding.
+add_finding_identities() {
   local database="$1" mode="$2"
   local notes=''
   if [[ -e "plan-recovery/repairs/${database}" ]]; then
@@ -48,11 +49,12 @@ save_changed_acceptances() {
   changed=$(jq -c 'select(any(.actions[]; . == "accept"))' <<<"${REPORTS}")
   while IFS= read -r report && [[ -n "${report}" ]]; do
     # Rarely: --accept is given, or an accepted finding is gone
-    save_acceptance "${report}" </dev/null
+    save_accepted_findings "${report}" </dev/null
   done <<<"${changed}"
 }
 
-save_acceptance() {
+# Saves a database's accepted findings in etcd, and records the --accept ID so that it cannot be used again.
+save_accepted_findings() {
   local report="$1"
   local fields database ids record findings finding
   fields=$(jq -r --arg recovery "${RECOVERY_ID}" \

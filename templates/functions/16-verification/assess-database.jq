@@ -8,7 +8,9 @@ include "failovers";
 include "rules";
 
 def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+# Whether a finding is a failed check, or a check that could not tell.
 def is_fault: .status == "broken" or .status == "unknown";
+# Maps the status of a finding to the status of its database, the most severe first.
 def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
   ["at risk", "AT RISK"], ["to do", "ok"]];
 
@@ -31,12 +33,12 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
       and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
     "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
-  $health[], (select($is_verdict) | unfinished_rules)] as $basics
-| [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
+  $health[], (select($is_verdict) | unfinished_work_rules)] as $basics
+| [select($is_verdict) | ([.instances[] | select(.state) | next_failure_rules($db)] | unique[]),
   failover_rules, etcd_member_rules,
-  ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
-  ($replicas[] | snapshot_rules($db)),
-  (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+  ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | replica_slot_rules($db; $primary)),
+  ($replicas[] | slot_snapshot_rules($db)),
+  (select($has_all_nodes) | $primaries[] | unused_slot_rules($primaries))] as $readiness
 # Collect the warnings about missing rows (`notes`) that have to be saved:
 # - each warning that is not saved yet
 # - each warning that another host has left in etcd
@@ -53,7 +55,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
 | [select($is_comparable) | schema_rules($primaries)] as $schemas
 | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
-| ($basics + $readiness + [comparison_flag_rules($notes)] + $schemas + $rows) as $all
+| ($basics + $readiness + [saved_warning_rules($notes)] + $schemas + $rows) as $all
 | . + {
   findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text, about}],
   status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
@@ -63,5 +65,5 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
   failovers: [select($is_comparable) | list_unchecked_failovers($primaries)[].key],
   is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
-  has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
+  has_uncompared_rows: ($is_comparable and $rows == [] and (are_rows_compared | not))
 }

@@ -17,6 +17,7 @@ record_voting_members() {
   create_marker_file voters
 }
 
+# Succeeds if record_voting_members has saved exactly these voting members of etcd.
 are_voters_recorded() {
   local voters="$1"
   has_marker_file voters && has_same_items "$(<"${RUN_DIR}/voters")" "${voters}"
@@ -38,11 +39,12 @@ get_seconds_until_members_are_known() {
   echo "$((age < lifetime ? lifetime - age : 0))"
 }
 
-# Succeeds if a running Patroni may have cached too few etcd members to survive the next failure. That can happen only
-# after a restore, and matters only with three or more members.
-# Three or four members survive one failure, so Patroni needs to know two. A restart of the recovery host's Control
-# Plane ensures that: Patroni either refreshes its list, or was already connected to a second member. With five or more
-# members, every member must have restarted.
+# Succeeds if a running Patroni may know too few etcd members to survive the next failure. After a restore, Patroni
+# knows only the recovery host, which is a risk once etcd has three or more members.
+# Restarting a server's Control Plane also restarts its etcd. Any Patroni connected to that etcd then fetches the
+# current members. So the risk ends after these restarts:
+# - With three or four members, the recovery host. A Patroni connected elsewhere knows two members, which is enough.
+# - With five or more members, every server, because etcd can then survive two failures.
 may_patroni_lack_members() {
   local voters="$1"
   local host
@@ -58,8 +60,8 @@ may_patroni_lack_members() {
   return 1
 }
 
-# Succeeds if this host's Control Plane should be restarted to make Patroni refresh its cached list of etcd members. A
-# restart and the checks after it take about a minute, so if the list expires sooner, it is faster to wait.
+# Succeeds if this host's Control Plane should be restarted, which makes Patroni refresh its cached list of etcd
+# members. A restart and its checks take about a minute. If the cached list expires sooner, waiting is faster.
 should_restart_for_patroni() {
   local voters remaining
   if ((${#VOTERS[@]} > 4)) || ! has_voter_at_former_address; then return 1; fi

@@ -3,8 +3,8 @@
 # show no trace of that.
 # Each promotion begins a timeline, and Patroni records that timeline's leader. If two timelines in a row have
 # the same leader, the leader has only restarted, and nothing was skipped. If a leader is unknown, a failover is
-# assumed. Patroni records no leader for timeline 1. That leader is recognized as the only instance whose data is
-# not a copy.
+# assumed. Patroni records no leader for timeline 1, but that leader must be the only instance whose data did
+# not begin as a copy.
 def list_unchecked_failovers($primaries):
   [. as $db | $primaries[] | . as $primary | $db.nodes[.node] as $node
     | ({"1": (select(.irregularities.is_copy == false).id // null)} + $node.leaders

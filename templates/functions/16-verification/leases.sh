@@ -19,6 +19,7 @@ get_seconds_until_leases_expire() {
   echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
+# Sleeps until the deadline, by which any disconnected Patroni will have lost its member key in etcd.
 wait_for_patroni_leases_to_expire() {
   local deadline="$1"
   local remaining
@@ -28,15 +29,16 @@ wait_for_patroni_leases_to_expire() {
   sleep "${remaining}"
 }
 
+# Prints Patroni's members and leaders, from the etcd keys in the argument `records`.
 list_patroni_members() {
   local records="$1"
   jq -c '.patroni | [keys[] | select(contains("/members/"))] + [to_entries[] | select(.key | endswith("/leader")).value]' \
     <<<"${records}"
 }
 
-# Prints the verification reports that can be reused from an early check of the databases. That check runs during the
-# wait for stale Patroni leases to expire, to save time. No report is reused if a Patroni member or leader has changed
-# since. Nor is a report that is BROKEN, or that is waiting for something to catch up.
+# To save time, the databases are checked early, while the script waits for stale Patroni leases to expire. This
+# function prints the early reports that are still valid. A report is dropped if its database was BROKEN or still
+# catching up. All reports are dropped if a Patroni member or leader has changed since.
 filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members

@@ -8,7 +8,7 @@
 #              the nodes have diverged
 include "answers";
 
-read_answers | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}
+merge_query_results | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}
 | [$db.instances[] | select(.node == $node and .state.is_primary == false)] as $replicas
 | if $round == "states" then "\($id) \("state", "readiness", (select($has_peers) | "spock", "progress"))"
   elif .state.is_primary | not then empty

@@ -2,8 +2,8 @@
 # $id is the --accept ID for the remaining findings. If the operator has passed that ID (in $given), those findings are
 # accepted too. Otherwise the ID is offered in the field `acceptance_id`. Any change adds the action `accept`, which
 # saves the accepted findings in etcd.
-# A finding that has disappeared loses its acceptance. The exception is a broken or unverified database: some of its
-# checks were skipped, so the finding may still apply.
+# When a finding disappears, its acceptance is deleted. In a broken or unverified database the acceptance is kept,
+# because the check behind the finding may just have been skipped.
 [.accepted_findings[]?] as $before | [.findings[].identity | values] as $current
 | ($id != "" and IN($id; ($given / ",")[])) as $is_given
 | (.blocker != null or any(.findings[].status; IN("broken", "unknown"))) as $is_incomplete

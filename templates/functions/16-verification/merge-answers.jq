@@ -3,7 +3,7 @@
 # nodes' replication metadata and schemas. Those are large, and only compare_node_metadata_and_schemas needs them.
 include "answers";
 
-input as $saved_metadata | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
+input as $saved_metadata | merge_query_results | [.instances[] | select(.state.is_primary)] as $primaries
 | (.instances[] |= (.has_schema = (.schema != null) | del(.schema)
     | if .spock then .spock |= {subscriptions, slots, idle_slots, syncing} else . end)),
   {saved_metadata: ($saved_metadata // {}), metadata: INDEX($primaries[].spock | values; .node),

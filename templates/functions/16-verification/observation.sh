@@ -2,8 +2,8 @@
 # but the evidence of their health comes from querying Postgres.
 
 # Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
-# objects, which jq_assess_database merges. `context` has the etcd keys and options that all databases share: see
-# inspect_databases.
+# objects, which jq_assess_database merges. The argument `context` has the etcd keys and options that all databases
+# share: see inspect_databases.
 gather_database_facts() {
   local database="$1" context="$2"
   local description selection name saved_metadata facts round answers='' bulk notes='' silent

@@ -12,10 +12,13 @@ include "etcd-servers";
 include "failovers";
 include "reasons";
 
+# Returns a finding with the text "cause: remedy" if the condition holds, or else nothing.
 def rule($rule; $status; condition; cause; remedy):
   select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
+# Tells the operator to run SQL on a node.
 def run_on($node; $sql): "run on \($node): \($sql)";
 def quoted: "\u0027\(.)\u0027";
+# Returns the SQL that changes a Postgres setting and reloads the configuration.
 def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
 
 # Whether the database was already in the state "failed" before the recovery.
@@ -32,8 +35,9 @@ def not_inspected_rules:
     "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
   rule("not-in-backup"; "broken"; .blocker == "not in backup"; .advice; empty);
 
-# Checks the states that the API reports. The state "degraded" is no fault here if an instance does not answer,
-# because since Control Plane 0.11, even a deliberately stopped instance causes that state.
+# Checks the states that the API reports for a database and its services. The state "degraded" is ignored if an
+# instance does not answer, which other rules report. Since Control Plane 0.11, even a deliberately stopped instance
+# causes that state.
 def database_rules:
   first(
     rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
@@ -42,6 +46,7 @@ def database_rules:
   (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
     "service \(.id) is \(.state)"; "check its log on \(.host)"));
 
+# Reports why an instance has not answered the queries.
 def unreachable_instance_rules($db): first(
   rule("quarantined"; "broken"; .is_quarantined;
     "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
@@ -61,10 +66,12 @@ def unreachable_instance_rules($db): first(
   rule("instance-down"; "broken"; true;
     "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
 
+# Checks that the Patroni of a running instance is connected to etcd.
 def instance_rules($db): .id as $id
   | rule("disconnected"; "broken"; .is_registered | not;
     "the Patroni of \($id) on \(.host) is not connected to etcd"; $db.run.restart | sub("INSTANCE"; $id));
 
+# Checks that a node has exactly one primary, and every instance that its spec lists.
 def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)] as $members
   | ($members | map(select(.state.is_primary)) | length) as $count
   | select(.is_held or $members != [] or ($db | had_failed | not)) | first(
@@ -78,6 +85,7 @@ def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)]
       | rule("instance-missing"; if $db | had_failed then "excused" else "broken" end; $hosts != [];
         "the spec gives \($node) an instance on \($hosts | join(", ")), but there is none"; "update the database")));
 
+# Checks that a primary accepts writes, has finished copying its tables, and archives its WAL.
 def primary_rules($db):
   rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
     + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();")) + {is_final: true},
@@ -90,6 +98,7 @@ def primary_rules($db):
       "\(.id) cannot archive its WAL"; "check its Postgres log and its repository"),
     rule("archiving-unknown"; "unknown"; .archived == null; "could not tell whether \(.id) archives its WAL"; empty)));
 
+# Checks that a replica streams from its primary, and has neither fallen behind nor diverged.
 def replica_rules($primary):
   .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
     rule("replica-diverged"; "broken"; $is_contained == false;
@@ -110,6 +119,7 @@ def replica_rules($primary):
 def can_test_replication($provider):
   all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
 
+# Checks replication from the primary $provider to the primary in the input.
 def subscription_rules($db; $provider):
   $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
   | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
@@ -149,8 +159,8 @@ def subscription_rules($db; $provider):
     rule("behind"; "broken"; $is_behind;
       "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-# A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
-# report whether their subscriptions to it are down.
+# Checks replication from a provider that does not answer queries. Such a provider cannot send a test message, so
+# this relies on its subscribers to report that their subscriptions are down.
 def unreachable_provider_rules($db; $primaries): .node as $to
   | .progress // {} | to_entries[] | .key as $from
   | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
@@ -165,7 +175,7 @@ def drift_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node;
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
 # These rules check that a database which is healthy now would also survive the next failure without loss.
-def readiness_rules($db): (.readiness.etcd_hosts | list_voters_not_in_config($db.run.voters)) as $unknown
+def next_failure_rules($db): (.readiness.etcd_hosts | list_voters_not_in_config($db.run.voters)) as $unknown
   | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
       "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
     rule("etcd-servers"; "at risk"; $unknown != [];
@@ -196,7 +206,7 @@ def failover_rules: . as $db
 
 # Checks that a replica has its primary's logical slots. Without them, subscribers would skip rows after a
 # failover.
-def takeover_rules($db; $primary):
+def replica_slot_rules($db; $primary):
   ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
     - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
   | "a failover to \(.id) would skip rows, because it lacks the slot \($slots | join(", "))" as $cause | first(
@@ -212,15 +222,15 @@ def takeover_rules($db; $primary):
 
 # Warns if a replica's copies of the logical slots have no consistent snapshot, because a failover could then
 # skip commits. A database with a single node has no subscribers, so it is not affected.
-def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
+def slot_snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   .readiness.lacks_snapshots and ($db.nodes | length) > 1;
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance") + {about: [.id]};
 
 # Reports work that these scripts have begun and not finished, such as a new node that is still closed to clients.
-# Resubmitting an old spec can also close a node, if that spec still has the scripts' pg_hba rule. recover.sh
-# does not know of such a node, so the suggested command then includes --database.
-def unfinished_rules: . as $db
+# A node is also closed if somebody resubmits an old spec that still has the scripts' pg_hba rule. recover.sh
+# would not find that node by itself, so the suggested command then includes --database.
+def unfinished_work_rules: . as $db
   | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
     rule("promotion-unfinished"; "unknown"; .is_promoting;
@@ -233,17 +243,18 @@ def unfinished_rules: . as $db
     | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
 
 # Reports the replication slots that no subscriber uses.
-def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
+def unused_slot_rules($primaries): .node as $node | .spock.idle_slots[]?
   | rule("unused-slot"; "at risk"; IN($primaries[].spock.subscriptions[$node].slot) | not;
     "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"))
     + {about: [$node, .]};
 
 # Reports the saved warnings that rows may be missing ($notes), until the operator deletes their file.
-def comparison_flag_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+def saved_warning_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with the warnings above (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
-# A schema migration may still be replicating, so a difference is checked a second time before it is reported.
+# Reports differences between the nodes' schemas. A migration may still be replicating, so each difference is
+# checked a second time first.
 def schema_rules($primaries):
   ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
   | if all($primaries[]; .has_schema) | not then
@@ -258,7 +269,7 @@ def schema_rules($primaries):
 # Whether the rows have been compared in this run. The field `comparison` has the repair script's mode and exit
 # status. Status 78 is ambiguous: the repair script is either waiting for a decision, or has refused to start. So
 # status 78 counts only if the repair script has saved a new result in etcd.
-def is_compared: .comparison.mode == "apply"
+def are_rows_compared: .comparison.mode == "apply"
   and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
 def list_reasons_to_compare($primaries; $notes): .id as $id
@@ -273,15 +284,16 @@ def comparison_rules($primaries; $reasons): [.verdict.findings[]?] as $findings 
   [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
     "could not tell whether its nodes have missed any commits"; empty)],
   [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
-  [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+  [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (are_rows_compared | not);
     "its rows could not be compared"; "see the error above")],
   [$findings[] as $text | rule("rows-differ"; "repair"; true; $text; empty)
     + {about: [.verdict | .choices[]?, .undecided[]?]}],
   [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
     "a dry run does not save the result of comparing its rows"; "see the comparison above")],
-  [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
+  [$reasons[] as $text | rule("not-compared"; "unknown"; are_rows_compared | not; $text; "run bash recover.sh")]
   | select(. != []))[];
 
+# Whether the repair script still has to compare the database's rows in this run.
 def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
   and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
 

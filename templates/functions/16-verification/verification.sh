@@ -91,6 +91,7 @@ inspect_databases() {
   done
 }
 
+# Checks one database, and prints its report. If the check itself fails, the report says so.
 inspect_database() {
   local context="$1" database="$2"
   local facts='' report
@@ -192,8 +193,8 @@ request_comparison_after_failover() {
   OPTIONS[--compare]+="${OPTIONS[--compare]:+,}${database}"
 }
 
-# Records Patroni's failovers as checked once all tables have been compared, so that they do not trigger another
-# comparison. Any difference that was found stays in the comparison's saved result.
+# Once all tables have been compared, records Patroni's failovers as checked. The same failover then does not trigger
+# another comparison. Any difference that was found stays in the comparison's saved result.
 record_compared_failovers() {
   local keys key
   keys=$(jq -r 'select(.comparison and all(.findings[]; .status != "unknown")).failovers[]' <<<"${REPORTS}")

@@ -58,15 +58,15 @@ apply_action() {
   esac
 }
 
-# Applies a jq filter to the current action, and prints the result. That action is the first in addition-plan.json, the
-# plan for adding hosts back to a database.
+# Prints the result of a jq filter on the current step of adding hosts back to a database. That step is the first action
+# in addition-plan.json.
 read_current_action() {
   local filter="$1"
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
-# Saves in etcd how far adding hosts back to a database has got. The plan's current action has the value to save, and
-# the argument `field` selects it: `record_before` before the database update is sent, or `record` afterwards.
+# Saves the progress of adding hosts back to a database in etcd. The value comes from a field of the current planned
+# action. The argument `field` is `record_before` before the database update is sent, and `record` afterwards.
 save_addition_progress() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
@@ -104,7 +104,7 @@ add_hosts() {
     query='force_update=true'
   fi
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if patroni.yaml could not be flagged as outdated)
-  update_database "${database}" addition "${query}" check_node_copies
+  update_database "${database}" addition "${query}" monitor_node_copying
   warn_of_lost_service_tokens "${database}"
   save_addition_progress "${database}" record
 }
@@ -140,10 +140,10 @@ mark_patroni_configs_outdated() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}" || abort
 }
 
-# Checks on the nodes that are being copied. Runs before each progress line of a database update. If a copy is
-# interrupted, adds the reason to that line (LAST_STATE). If Spock cannot resume the copy, cancels the task and exits,
-# because the Control Plane would wait forever.
-check_node_copies() {
+# Monitors the nodes that a database update is copying. This function runs each time the script reports the update's
+# progress. If a copy is interrupted, adds the reason to the progress line (LAST_STATE). If Spock cannot resume the
+# copy, cancels the task and exits, because the Control Plane would wait forever.
+monitor_node_copying() {
   local path="$1" database="$2"
   local causes
   # Rarely: the copy of a node fails
@@ -157,9 +157,10 @@ check_node_copies() {
   # Rarely: the copy of a node fails
   cancel_task "${database}" "${path##*/}"
   die 1 "the copy of a node of database ${database} has failed, for the reason above" \
-    'remove the cause, then run this script again, which deletes the new node and copies it again'
+    'fix the cause, then run this script again, which deletes the new node and copies it again'
 }
 
+# Warns that the re-added MCP services have lost their tokens and users, which were on the old host's disk.
 warn_of_lost_service_tokens() {
   local database="$1"
   local services
@@ -169,6 +170,7 @@ warn_of_lost_service_tokens() {
   fi
 }
 
+# Gives the copied nodes what the Control Plane's copy lacks, such as replication sets and sequences.
 finish_copied_nodes() {
   local database="$1"
   local nodes
@@ -203,6 +205,7 @@ require_verified_nodes() {
 as it is, add ${option}"
 }
 
+# Saves the new nodes' metadata in etcd as their expected state. With --open-node, records them as unchecked instead.
 record_new_nodes_as_complete() {
   local database="$1"
   local nodes

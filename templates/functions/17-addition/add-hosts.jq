@@ -8,6 +8,7 @@ def add_host($host; $saved; key):
       map(if key == ($item | key) then .host_ids |= . + ([$host] - .) else . end)
     else . + [$item | .host_ids = [$host]] end);
 
+# Puts $hosts back into the request's nodes and services. $here is the host that runs this script.
 def add_hosts($hosts; $record; $chosen; $here):
   [.spec.nodes[].name] as $existing | [select(all(.spec.nodes[].host_ids[]; . != $here)) | $here] as $preferred
   | [$hosts[] | {host: .} + $record.hosts[.]] as $entries

@@ -26,11 +26,11 @@ def describe_nodes_and_services($hosts):
 
 # Lists the MCP services on $hosts, which will have lost their tokens and users. An MCP server keeps those on
 # the disk of its host, and the API accepts initial values only for a new service.
-def list_reset_services($hosts):
+def list_services_losing_tokens($hosts):
   [.spec.services[]? | select(.service_type == "mcp") | "\(.service_id) on \(.host_ids[] | select(IN($hosts[])))"];
 
-# Updates the progress that is saved in etcd with the new nodes of the API request $request. The progress has three
-# lists of nodes: copied, closed to clients, and waiting for a first backup.
+# Adds the new nodes of the API request $request to the progress record, which is saved in etcd. That record has
+# three lists of nodes: copied, closed to clients, and waiting for a first backup.
 def record_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
@@ -90,23 +90,24 @@ def addition:
       | select(has_closing_rule and (.port // $inherited // 0) > 0).name],
     has_moved_instances: has_moved_instances,
     unfinished_hosts: (if $absent != $hosts and .state == "failed" then $hosts else [] end),
-    reset_services: ($request | list_reset_services($complete)),
+    reset_services: ($request | list_services_losing_tokens($complete)),
     record: ($record_before | .hosts[$hosts[]] |= del(.is_being_added) + {is_postponed: true}
       | del(.update, .hosts[$complete[]]) | .voters = $voters | .moved = $moves)};
 
-# Plans to give the copied nodes what the Control Plane's copy lacks, such as replication sets.
+# Plans the step that gives the copied nodes what the Control Plane does not copy, such as replication sets.
 def completion: copied_nodes as $nodes | {action: "complete", $nodes, is_unchecked: is_unchecked($nodes),
   details: (describe_slot_correction($nodes) + ["Lets the source node replicate generated columns again"]),
   text: (if is_unchecked($nodes) then "Leave the data of \($nodes | names) as it was copied, as --open-node asks"
     else "Give \($nodes | names) its replication sets, sequences, views and settings, and make its rows match the node that it was copied from" end)};
 
+# Plans the step that verifies the new nodes while they are still closed to clients.
 def verification: closed_nodes as $nodes | {action: "verify", $nodes, is_unchecked: is_unchecked($nodes),
   details: [select(.unchecked[0] and (is_unchecked($nodes) | not))
     | "! --open-node does not name \($nodes - .unchecked | names), so every new node is still checked"],
   text: (if is_unchecked($nodes) then "Leave \($nodes | names) unverified, as --open-node asks"
     else "Verify that \($nodes | names) replicates in both directions" end)};
 
-# Plans to record in etcd that the copied nodes need no further work.
+# Plans the step that records the copied nodes as complete in etcd.
 def acceptance: copied_nodes as $nodes | {action: "accept", $nodes, record: (.record | del(.copied)),
   text: (if $nodes == [] then "Delete the record of the copied node \(.record.copied | names), which has been lost again"
     elif is_unchecked($nodes) then "Record that the rows of \($nodes | names) still have to be compared"
@@ -114,17 +115,18 @@ def acceptance: copied_nodes as $nodes | {action: "accept", $nodes, record: (.re
 
 # Plans the update that opens the new nodes to clients, and adds the remaining replicas and services.
 def opening:
-  closed_nodes as $nodes | postponed_hosts as $hosts | build_opening($hosts) as $request
+  closed_nodes as $nodes | postponed_hosts as $hosts | build_open_nodes_request($hosts) as $request
   | {action: "open", kind: "opening", $request, $nodes, $hosts, record_before: (.record | .closed = $nodes),
     text: ([($nodes | select(. != []) | "Open \(names) to clients"),
       ($hosts | select(. != []) | "Give \(names) the remaining replicas and services")] | join(". ")),
     details: describe_update_step("opening"; $request; []),
-    reset_services: ($request | list_reset_services($hosts)),
+    reset_services: ($request | list_services_losing_tokens($hosts)),
     record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
 
-# Plans to remove nodes that no longer exist from the list of closed nodes in etcd.
+# Plans the step that cleans up the list of closed nodes in etcd, whose nodes no longer exist.
 def forgetting: {action: "forget", text: "Delete the record of the closed node \(.record.closed | names), which has been lost again",
   record: (.record | del(.closed, (select(.update.kind == "opening") | .update)))};
 
+# Plans the step that takes the first backups of the new nodes.
 def backup: {action: "back-up", text: "Take the first backups of \(.record.first_backups | names)",
   record: (.record | del(.first_backups, .backup_tasks))};

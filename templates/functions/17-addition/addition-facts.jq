@@ -1,6 +1,6 @@
 # Helpers for planning how removed hosts are added back to a database. Their input is the output of
-# observe_addition. Its field `record` comes from etcd, and has what the removed hosts had and the progress of
-# adding them back.
+# observe_addition. The input's field `record` comes from etcd. It lists each removed host's nodes and
+# services, and the progress of adding them back.
 include "closing-rule";
 include "slot-names";
 
@@ -9,6 +9,7 @@ def recorded_hosts(condition): .record.hosts | with_entries(select(.value | cond
 
 # The hosts that have a node or a service in the spec.
 def placed_hosts: [.spec | .nodes, .services | .[]?.host_ids[]];
+# The newly copied nodes that are not recorded as complete yet.
 def copied_nodes: .record.copied as $copied | [.request.spec.nodes[].name | select(IN($copied[]?))];
 def closed_nodes: .record as $record | .request | list_closed_nodes($record);
 
@@ -29,9 +30,9 @@ def half_added_hosts:
   if .update | .kind == "withdrawal" or (.kind == "addition" and .outcome == "failed")
   then recorded_hosts(.is_being_added) else [] end;
 
-# Returns the hosts that must rejoin before any lost node can be added back. The list is normally empty. It matters
-# if the database's name has characters that a replication slot's name cannot have. Older Control Planes can
-# then add nodes only to a single-node database, so all lost nodes must be added in one update.
+# Returns the hosts that must rejoin before any lost node can be added back. The list is empty unless the
+# database's name has characters that are invalid in a slot name. With such a name, older Control Planes can add
+# nodes only to a single-node database. So all lost nodes must be added in one update.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
@@ -39,15 +40,18 @@ def awaited_hosts:
   else [.record.hosts | to_entries[] | .key as $host
     | select(IN($host; $half_added[]) or (.value | has_lost_node($host))).key] - returned_hosts - .retired end;
 
+# The removed hosts that can be added back to the database now.
 def hosts_to_add: if awaited_hosts == [] then returned_hosts else [] end;
 
 # The changes of host addresses that the database has not been updated for yet.
-def new_moves: .moves - (.record.moved // []);
+def new_address_changes: .moves - (.record.moved // []);
 def has_moved_instances:
-  (new_moves | map(split(" ")[0])) as $moved | any(.request.spec.nodes[].host_ids[]; IN($moved[]));
+  (new_address_changes | map(split(" ")[0])) as $moved | any(.request.spec.nodes[].host_ids[]; IN($moved[]));
+# Whether the database update must be sent with force_update: see mark_patroni_configs_outdated.
 def needs_forced_update: has_moved_instances or .state == "modifying";
 def has_outdated_etcd_members:
-  .is_patroni_outdated or (.record.voters and .voters - .record.voters != []) or new_moves != [];
+  .is_patroni_outdated or (.record.voters and .voters - .record.voters != []) or new_address_changes != [];
+# Whether the database needs an update, either to get hosts back or to learn the current etcd members.
 def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
 
 # Whether a node is still closed to clients, or a host is still waiting for its replicas or services.
@@ -57,9 +61,9 @@ def needs_opening: closed_nodes + postponed_hosts != [];
 # has been sent. The nodes have passed by then, and the database would not look healthy during that update.
 def needs_verification: closed_nodes != [] and .record.update.kind != "opening";
 
-# Whether the API request $request would add a replica to a new node that has no backup yet. The backup must come
-# first, because the replica could prevent it. Control Plane 0.10 backs up a node only if the instance with the
-# lowest id is the primary.
+# Whether the API request $request would add a replica to a new node that has no backup yet. Control Plane 0.10
+# backs up a node only if the instance with the lowest id is the primary. The new replica might get the lowest id,
+# so the backup must come first.
 def must_back_up_before($request):
   .record.first_backups as $nodes | .request.spec.nodes as $current
   | any($request.spec.nodes[]; . as $node

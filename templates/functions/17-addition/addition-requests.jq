@@ -28,6 +28,6 @@ def build_first_update($goal):
   | if any(.spec.nodes[]; has_closing_rule) then .spec.services = $current.services else . end;
 
 # Returns the API request that opens all nodes to clients, and gives $hosts their replicas and services.
-def build_opening($hosts):
+def build_open_nodes_request($hosts):
   . as {$record, $chosen_source, $host}
   | .request | add_hosts($hosts; $record; $chosen_source; $host) | .spec.nodes[] |= open_node;

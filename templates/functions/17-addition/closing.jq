@@ -6,17 +6,19 @@ include "closing-rule";
 
 def port_comment: "# port until plan-recovery closed this node: ";
 
+# Undoes close_node: removes the rule that rejects clients, and restores the node's port.
 def open_node:
   reduce (.pg_hba_conf[]? | select(startswith(port_comment)) | ltrimstr(port_comment) | fromjson) as $port (.;
     if $port then .port = $port else del(.port) end)
   | (.pg_hba_conf | arrays) |= map(select(. != closing_rule and (startswith(port_comment) | not)));
 
 # Whether a node can move to a random port (port 0) while it is closed to clients. If the spec sets a port for the
-# whole database, the API takes port 0 for that port, and may report a duplicate. In that case, the node can move
-# only if no other node shares its host.
+# whole database, the API's validation reads 0 as that port, and may report a duplicate. In that case, the node
+# can move only if no other node shares its host.
 def can_use_random_port($spec): (.port // $spec.port // 0) > 0
   and ($spec.port == null
     or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
 
+# Edits a node's spec so that the node rejects clients and, if possible, moves to a random port.
 def close_node($spec): open_node | .pg_hba_conf = [closing_rule] + .pg_hba_conf
   | if can_use_random_port($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;

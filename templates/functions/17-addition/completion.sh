@@ -24,6 +24,7 @@ complete_nodes() {
   repair_rows_of_copied_nodes "${database}" "${nodes}"
 }
 
+# Gives one rebuilt node the settings, replication sets, sequences and views that the Control Plane does not copy.
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_database_unreadable "${database}"
@@ -41,6 +42,7 @@ complete_node() {
   report_missing_objects "${database}" "${node}"
 }
 
+# Waits until all primaries answer, and the rebuilt node's table copy is in the state `expected`, a regular expression.
 wait_for_initial_sync() {
   local database="$1" node="$2" expected="$3"
   wait_for "${DEADLINE_API}" "the primaries of ${database}" 'check Patroni there, then run this script again' \
@@ -64,8 +66,8 @@ read_node_metadata() {
   jq -r "${filter}" "${SCRATCH}/metadata-${node}.json"
 }
 
-# Runs SQL on the primary of the node in the argument `target`. The argument `node` is the node being rebuilt, whose
-# metadata file names all primaries. The time limit is long, because refreshing a view or restoring a sequence is slow.
+# Runs SQL on the primary of the node in the argument `target`. The argument `node` is the node being rebuilt, and is
+# used only to look up that primary. The time limit is long, because refreshing a view or restoring a sequence is slow.
 run_sql_on_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
@@ -74,8 +76,8 @@ run_sql_on_node() {
   run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
-# Keeps the next backup from saving an incomplete, rebuilt node's replication metadata as the expected state. If etcd
-# has no saved metadata for the node, this adds a placeholder that identifies the node as rebuilt.
+# Flags a node as rebuilt in etcd, by adding a placeholder if the node has no saved replication metadata. Otherwise the
+# next backup would save the node's incomplete metadata as its expected state.
 mark_node_as_rebuilt() {
   local database="$1" node="$2" expected="${3:-ready}"
   local saved_metadata
@@ -152,7 +154,7 @@ wait_for_table_copies() {
     if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before_deadline "${deadline}"; then
       LAST_STATE+=$(describe_open_transactions "${database}")
       die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
-again, the Postgres log of ${node} says why. To open it as it is, see Closed nodes in replacing-hosts.md"
+again, the Postgres log of ${node} says why. To open the node to clients as it is, see Closed nodes in replacing-hosts.md"
     fi
     progress="${LAST_STATE}"
   done
@@ -172,6 +174,7 @@ probe_table_copies() {
   commit_empty_transaction "${database}" "${source}" "${name}"
 }
 
+# Restarts the copy of each table that Spock has failed to copy to the rebuilt node.
 restart_table_copies() {
   local database="$1" node="$2" database_name="$3"
   local instance sql tables
@@ -201,6 +204,7 @@ wait_for_subscriber() {
   fi
 }
 
+# Advances a rebuilt node's sequences past the keys that the lost node has generated.
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
@@ -252,5 +256,5 @@ repair_rows_of_copied_nodes() {
     exit 75
   fi
   die 75 "could not confirm that node ${copied//$'\n'/, } of database ${database} has the same rows as its source node" \
-    "follow the advice above, then run this script again. To open it as it is, add ${option}"
+    "follow the advice above, then run this script again. To open the node to clients as it is, add ${option}"
 }

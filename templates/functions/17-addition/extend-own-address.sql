@@ -1,5 +1,5 @@
--- Adds instances, given as [{PeerHost, PeerPort}], to the front of the connection string with which this Spock node
--- connects to itself. Instances that are already in that string are skipped.
+-- Extends the connection string that this Spock node uses to connect to itself. The given instances, [{PeerHost,
+-- PeerPort}], are put first. Instances that are already in that string are skipped.
 -- Writes: UPDATE spock.node_interface
 WITH own AS (
     SELECT if_id, if_dsn FROM spock.node_interface JOIN spock.local_node ON if_id = node_local_interface),

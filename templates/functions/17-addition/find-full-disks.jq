@@ -8,4 +8,4 @@ def megabytes: "\(. / 1048576 | ceil) MB";
 | if .free == null then "could not check the free disk space of \(.id)"
   elif $wal <= .free then empty
   else "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. "
-    + "Make room first" end
+    + "Make room on that disk first" end

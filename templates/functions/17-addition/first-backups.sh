@@ -6,7 +6,7 @@ take_first_backups() {
   local nodes node
   local -A task_of=()
   get_database "${database}" >"${directory}/status.json" || die_database_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the nodes of ${database}" 'check patronictl list on the hosts of that node' \
+  wait_for "${DEADLINE_API}" "the nodes of ${database}" 'check patronictl list on each node that has no primary' \
     ready probe_node_primaries "${database}" "${directory}/status.json"
   nodes=$(jq -rn 'input.first_backups as $nodes | input.spec.nodes[].name | select(IN($nodes[]))' \
     "${directory}"/{record,status}.json)

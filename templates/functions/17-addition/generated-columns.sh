@@ -11,10 +11,11 @@ set_temporary_column_lists() {
   run_sql_on_primaries "${database}" "${sql}"
 }
 
+# Keeps generated columns out of the copy of a node, and only warns if that fails.
 omit_generated_columns() {
   local database="$1" sources="$2"
   set_temporary_column_lists "${database}" "${sources}" \
-    || warn "could not leave out the generated columns of database ${database}, so its copy may fail: plan-recovery/log says why"
+    || warn "could not leave out the generated columns of database ${database}, so copying a node may fail: plan-recovery/log says why"
 }
 
 # Removes the temporary column lists that kept generated columns out of a node's copy. Exits if that fails, because a

@@ -23,9 +23,10 @@ compare_schema_objects() {
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   read_node_metadata "${node}" .metadata | add_schema_objects "${database}" "${name}" \
     | add_saved_metadata "${database}" "${node}" | jq_compare_objects -c \
-    || die 75 "could not compare ${database}:${node} with its source" 'run this script again'
+    || die 75 "could not compare ${database}:${node} with the node that it was copied from" 'run this script again'
 }
 
+# Succeeds if the node was copied from another node that still exists, rather than restored from a backup.
 is_copied_node() {
   local node="$1"
   is_true '.metadata[.metadata[.rebuilt].source // ""]' "${SCRATCH}/metadata-${node}.json"

@@ -19,8 +19,8 @@ require_old_data_moved_aside() {
   done
 }
 
-# Exits if the next planned action would create an instance on a host that may still have a dropped instance's data. Two
-# cases need no check:
+# Keeps a new instance from starting on old data. Exits if the next step would use a host that may still have such data.
+# Two cases need no check:
 # - --rebuild dropped the node from a running host, so the Control Plane has deleted the data.
 # - An earlier run has already sent the database update, so this run can only wait for it.
 require_no_stale_instance_data() {

@@ -1,6 +1,6 @@
 # Plans how a database gets its replaced hosts back. Reads the database's current state, and prints the `actions` that
 # are left. The table at the end of this file lists the possible actions in order, each with its condition. Each
-# condition is tested as if the actions above it had been applied. A run never returns to an earlier row of the table.
+# condition is tested as if the actions above it had been applied. A run never goes back to an earlier row.
 include "addition-facts";
 include "addition-actions";
 

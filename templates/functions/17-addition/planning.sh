@@ -47,10 +47,10 @@ plan_lost_instance_removals() {
 plan_host_additions() {
   local candidates="$1"
   local observation database actions
-  observation=$(observe_hosts "${candidates}")
+  observation=$(gather_host_facts "${candidates}")
   for database in "${DATABASES[@]}"; do
     if is_one_of "${database}" "${DATABASES_TO_RESTORE[@]}"; then continue; fi
-    plan_addition "${database}" "${observation}"
+    plan_adding_hosts_back "${database}" "${observation}"
     actions=$(read_addition_plan "${database}" '.actions[].action')
     if [[ -n "${actions}" ]]; then ADDITIONS+=("${database}"); fi
   done
@@ -58,7 +58,7 @@ plan_host_additions() {
 
 # Prints, as JSON, the facts about the hosts and the operator's options that are needed to plan the update of any
 # database.
-observe_hosts() {
+gather_host_facts() {
   local candidates="$1"
   local now up voters moves retired accepts_any_name
   now=$(date -u +%Y%m%d-%H%M%S)
@@ -73,8 +73,8 @@ observe_hosts() {
     --arg chosen_source "${OPTIONS['--source-node']:-}" --arg writes_paused "${OPTIONS['--writes-paused']:-}"
 }
 
-# Plans and checks how one database gets its hosts back. The argument `observation` is the output of observe_hosts.
-plan_addition() {
+# Plans and checks how one database gets its hosts back. The argument `observation` is the output of gather_host_facts.
+plan_adding_hosts_back() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local update removal='null' known awaited is_outdated=false
@@ -88,7 +88,7 @@ plan_addition() {
   plan_addition_actions "${database}"
   awaited=$(read_addition_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
-    info "Database ${database} gets its nodes back once ${awaited} has joined too. With this database name, the Control Plane can only add all nodes at once"
+    info "Database ${database} gets its nodes back once ${awaited} has joined too. Its name is not valid in a replication slot name, so this Control Plane must add all nodes at once"
   elif is_true .cannot_add_again "${directory}/addition-plan.json"; then
     die 78 "--rebuild would drop a node of database ${database}, but this run could not add that node again" \
       'make sure that its hosts are up, and add --all'
@@ -125,12 +125,14 @@ observe_addition() {
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
 }
 
+# Writes addition-plan.json: the remaining steps for adding hosts back to a database.
 plan_addition_actions() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_plan_addition -c "${directory}/observation.json" >"${directory}/addition-plan.json"
 }
 
+# Prints the result of a jq filter on the plan for adding hosts back to a database.
 read_addition_plan() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -166,6 +168,7 @@ write_update_request() {
   read_addition_plan "${database}" ".actions[] | select(.kind == \"${kind}\").request" >"${directory}/${kind}.json"
 }
 
+# Exits unless the update that adds hosts back to a database is valid, and its new nodes can be copied.
 require_valid_host_addition() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -184,6 +187,7 @@ has_nodes_to_copy() {
   [[ -n "${nodes}" ]]
 }
 
+# Exits unless the API request names an existing node from which to copy the new nodes.
 require_source_node() {
   local database="$1" request_file="$2"
   local source_node candidates

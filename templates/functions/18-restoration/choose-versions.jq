@@ -2,10 +2,11 @@
 # and a new machine may have a later minor version than the database had. Reads the stored restore request and the API's
 # list of hosts. Prints the request with the chosen version, or {problem} if no version fits. A version fits if all of
 # the database's hosts have it, and it is the original version or a later minor version. The lowest is chosen.
+# Splits a version such as "17.6" into its numbers.
 def parts: split(".") | map(tonumber? // 0);
 
-# From these minor versions on, logical decoding accepts only the output plugins that are listed in a setting,
-# so the Spock plugin has to be added to that setting.
+# Whether a Postgres version accepts only the output plugins that are listed in output_plugin_libraries. Spock's
+# plugin must then be added to that setting.
 def restricts_plugins:
   parts as [$major, $minor] | $minor >= ({"16": 15, "17": 11, "18": 6}["\($major)"] // infinite);
 

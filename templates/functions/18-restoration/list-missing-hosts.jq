@@ -3,6 +3,7 @@
 #   hosts           each host that still lacks a node or a service
 #   first_backups   the restored node, because it needs a new backup
 # The caller saves both in etcd, so that those hosts are added back like removed hosts.
+# Lists a spec's assignments as [HOST, NODE or SERVICE].
 def placement: [.spec | .nodes, .services | .[]? | [.host_ids[] as $host | [$host, .name // .service_id]][]];
 
 (input | .revised // .request) as $old | input as $restored | $restored.spec.nodes[0].name as $source_node

@@ -1,6 +1,6 @@
-# Prints variants of a database's old spec with different backup repositories, to try in turn for restoring $node. The
-# Control Plane cannot create a node while any of its repositories is unavailable. So the first variant leaves out the
-# repositories that are known to be unreachable. Each further variant keeps only one repository. Each line of
+# Prints variants of a database's old spec with different backup repositories. The restore of $node tries each in turn.
+# The Control Plane cannot create a node while any of its repositories is unavailable. So the first variant leaves out
+# the repositories that are known to be unreachable. Each further variant keeps only one repository. Each line of
 # $unreachable starts with the number of a repository.
 def without($lost):
   (.spec | ., .nodes[] | .backup_config.repositories | arrays) |= (

@@ -14,6 +14,7 @@ plan_database_restores() {
   done
 }
 
+# Chooses the node, host and backup repository for restoring one database, and builds the API request.
 plan_database_restore() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -105,11 +106,11 @@ restore_from_repository() {
   load_database "${database}"
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
-  observation=$(observe_hosts "${REGISTERED_HOSTS}")
+  observation=$(gather_host_facts "${REGISTERED_HOSTS}")
   open_restored_node "${database}" "${observation}"
-  record_missing_hosts "${database}" "${observation}"
+  record_hosts_to_readd "${database}" "${observation}"
   delete_restore_request "${database}"
-  plan_addition "${database}" "${observation}"
+  plan_adding_hosts_back "${database}" "${observation}"
   show_plan_for_remaining_nodes "${database}"
   add_hosts_back_to_database "${database}"
 }
@@ -137,7 +138,7 @@ open_restored_node() {
     complete_nodes "${database}" "${node}"
   fi
   known=$(jq -c '.is_restoring = true' <<<"${observation}")
-  plan_addition "${database}" "${known}"
+  plan_adding_hosts_back "${database}" "${known}"
   add_hosts_back_to_database "${database}"
   record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
 }
@@ -203,6 +204,7 @@ report_dropped_repositories() {
   fi
 }
 
+# Succeeds if the database to be restored exists again, and these scripts did not create it.
 is_database_created_by_others() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -212,14 +214,15 @@ is_database_created_by_others() {
     "${directory}"/{order,database}.json
 }
 
+# Deletes the etcd key which says that the database still has to be restored from its backups.
 delete_restore_request() {
   local database="$1"
   # Change: etcdctl del plan-recovery/restore/${database}
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Prints the databases that get further nodes in this run, after their first node is restored from a backup. A database
-# qualifies if a host of one of its other nodes has already joined the cluster.
+# Prints the databases that this run will restore from a backup and then extend with more nodes. A further node can be
+# added only if one of its hosts has already joined the cluster.
 list_multi_node_restores() {
   local database directory
   for database in "${DATABASES_TO_RESTORE[@]}"; do
@@ -242,8 +245,8 @@ find_restore_task_to_resume() {
 }
 
 # Starts restoring a database from a backup repository, and prints the task's ID. If an earlier attempt has left the
-# database in the state `failed`, deletes it first. Exits if it exists in any other state, as somebody may have repaired
-# it.
+# database in the state `failed`, deletes it first. Exits if the database exists in any other state, as somebody may
+# have repaired it.
 start_database_restore() {
   local database="$1" revised="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -272,6 +275,7 @@ start_database_restore() {
   run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
 }
 
+# Tells the operator the time of the last restored commit, because later commits are lost.
 report_restore_point() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -290,7 +294,7 @@ report_restore_point() {
 # Records in etcd which hosts a database still lacks after its first node has been restored. They are recorded as
 # removed, so that they are added back like any replaced host. The restored node's own host is included if it also had
 # other nodes or services.
-record_missing_hosts() {
+record_hosts_to_readd() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"

@@ -2,7 +2,7 @@
 -- So a fingerprint of each shown row is saved, and a later comparison asks again if any other row differs. A
 -- fingerprint is a hash, so no key or value of a row is saved in etcd.
 --
--- Defines `keep_accepted_differences` and `describe_accepted`.
+-- Defines `keep_accepted_differences` and `fingerprint_accepted_rows`.
 -- Writes: temporary tables and functions, from the keys in plan_comparison
 
 -- Returns a fingerprint (a hash) of each node's version of each differing row in the named tables. Normal
@@ -43,8 +43,8 @@ RETURNS TABLE (name text, node text, copy_of text, whole jsonb, parts jsonb) LAN
     FROM pg_temp.fingerprint_rows(names)) AS numbered
   GROUP BY 1, 2, 3 $$;
 
--- Avoids asking the operator twice about the same difference. If all differing rows of a table were accepted
--- earlier, this answers "leave it" for the table, unless newly missed commits may have written to it. A newly
+-- Avoids asking the operator twice about the same difference. A table is left as it is if the operator accepted all
+-- of its differing rows earlier. The exception is a table that newly missed commits may have written to. A newly
 -- copied node uses the fingerprints (row hashes) that were accepted for its source node. Earlier releases saved no
 -- fingerprints, so the operator is asked again about what was accepted with those releases.
 CREATE FUNCTION pg_temp.keep_accepted_differences() RETURNS void LANGUAGE sql AS $$
@@ -57,7 +57,7 @@ CREATE FUNCTION pg_temp.keep_accepted_differences() RETURNS void LANGUAGE sql AS
 
 -- Returns hashes ("fingerprints") of the rows whose differences the operator accepts, to be saved for the next
 -- comparison. The format is {TABLE: {NODE: [hash of all differing rows, hash of each row, ...]}}.
-CREATE FUNCTION pg_temp.describe_accepted(names text[]) RETURNS jsonb LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.fingerprint_accepted_rows(names text[]) RETURNS jsonb LANGUAGE sql AS $$
   SELECT coalesce(jsonb_object_agg(name, by_node), '{}') FROM (
     SELECT name, jsonb_object_agg(node, whole || coalesce(parts, '[]')) AS by_node
     FROM pg_temp.fingerprint_tables(names) GROUP BY name) AS by_table $$;

@@ -1,6 +1,6 @@
 -- Runs the next step of a row comparison. A step scans tables for a few seconds, and the last step plans the repair. If
 -- reading a table fails, the next step tries again, with the table's current definition. After three failures the table
--- is left out. A lock may be gone in a minute, so a lock timeout on the third try ends the comparison instead.
+-- is left out. A locked table is never left out, as the lock may soon be gone: the comparison fails instead.
 -- Returns the repair plan so far:
 --   is_planned          false while there is more to do
 --   compared, waiting   the number of tables that have been compared, and the names of the other tables to compare
@@ -26,11 +26,11 @@ DECLARE failed record;
 BEGIN
   PERFORM pg_temp.set_current_table(NULL);
   IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
-  PERFORM pg_temp.read_candidates();
+  PERFORM pg_temp.reread_differing_rows();
   PERFORM pg_temp.find_missed_commits();
   PERFORM pg_temp.propose_row_changes();
   PERFORM pg_temp.watch_busy_rows();
-  PERFORM pg_temp.list_unexplained();
+  PERFORM pg_temp.find_unexplained_rows();
   PERFORM pg_temp.list_questions();
   PERFORM pg_temp.keep_accepted_differences();
   PERFORM pg_temp.ask_about_linked_tables();
@@ -56,8 +56,8 @@ END $$;
 DELETE FROM plan_comparison.changes;
 UPDATE plan_comparison.state SET advanced_at = now();
 SELECT pg_temp.choose_tables();
--- Scan for longer in a database with many tables. Each step first reads every table's definition, so with steps of
--- a fixed length, the total time would grow quadratically.
+-- Scan for longer in a database with many tables. Each step of the comparison first reads every table's definition,
+-- so with steps of a fixed length, the total time would grow quadratically.
 CREATE TEMP TABLE result AS
 SELECT pg_temp.advance(clock_timestamp() + least(:'seconds_left'::int, greatest(count(*) / 50, 10)) * interval '1 s')
   AS is_planned FROM tables;
@@ -71,7 +71,7 @@ SELECT jsonb_build_object(
     FROM scans),
   'checked', (SELECT jsonb_object_agg(node, wall_time) FROM cutoffs),
   'accepted', (SELECT coalesce(accepted, '{}') - ARRAY(SELECT name FROM scans WHERE is_done) FROM request)
-    || pg_temp.describe_accepted(ARRAY(SELECT name FROM questions WHERE answer = 'leave it')),
+    || pg_temp.fingerprint_accepted_rows(ARRAY(SELECT name FROM questions WHERE answer = 'leave it')),
   'changes', ARRAY(
     SELECT jsonb_build_object('node', node, 'table', name, 'evidence', reason) || pg_temp.count_changes(
       sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))

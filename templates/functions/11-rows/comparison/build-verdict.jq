@@ -16,9 +16,9 @@ include "plan-words";
 def remaining_missed_commits: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
   | [.gaps[]? | select(if .name then $differing[.name] else $differing != {} end)];
 
-# Shortens the saved hashes ("fingerprints") of the differing rows that the operator has accepted. The next
-# comparison must pass them to psql in a single argument. If they are too long, only one hash for each table is
-# kept, or none. At worst, the operator is asked about those rows again.
+# Shortens the list of row hashes ("fingerprints") that identifies the differences accepted by the operator. The
+# next comparison must pass this list to psql in a single argument. If the list is too long, only one hash for each
+# table is kept, or none. At worst, the operator is asked about those rows again.
 def shorten_fingerprints:
   def shorten(rule): if (tojson | length) > 30000 then (.[] | objects) |= rule else . end;
   shorten(map_values(.[:1])) | shorten({});

@@ -8,6 +8,7 @@
 -- Returns an array with {node, table, inserts, updates, deletes} for a success, and {node, error, is_rejection}
 -- otherwise.
 -- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
+-- Writes the planned row changes to the node `target`. Fails on a broken foreign key or an unapproved change.
 CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE wanted text;
 BEGIN
@@ -41,7 +42,8 @@ END $$;
 
 -- Writes a repair's row changes to one node, and leaves the transaction open. If an application holds a needed
 -- lock, the transaction is rolled back to release the repair's own locks, and then tried again.
-CREATE FUNCTION pg_temp.write_node(target text, repair text, is_undoing boolean) RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.write_with_lock_retries(target text, repair text, is_undoing boolean) RETURNS void
+LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
 BEGIN
   LOOP
@@ -69,7 +71,7 @@ LANGUAGE plpgsql AS $$
 DECLARE rejected text; is_rejection boolean;
 BEGIN
   BEGIN
-    PERFORM pg_temp.write_node(target, repair, is_undoing);
+    PERFORM pg_temp.write_with_lock_retries(target, repair, is_undoing);
     PERFORM pg_temp.perform(target, 'pg_temp.close_sandbox()');
     RETURN QUERY SELECT jsonb_build_object('node', target) || to_jsonb(counts) FROM pg_temp.query(target, $sql$
       SELECT table_name, count(*) - count(old_row), count(old_row || new_row), count(*) - count(new_row)
@@ -92,6 +94,7 @@ BEGIN
   PERFORM pg_temp.perform(target, $sql$ pg_replication_origin_drop('plan_recovery') $sql$);
 END $$;
 
+-- Applies a repair to every node that has planned changes, or undoes it on the nodes in `nodes_to_undo`.
 CREATE FUNCTION pg_temp.change_nodes(repair text, nodes_to_undo jsonb) RETURNS SETOF jsonb LANGUAGE plpgsql AS $$
 BEGIN
   IF nodes_to_undo <> 'null' THEN

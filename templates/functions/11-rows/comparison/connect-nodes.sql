@@ -34,8 +34,8 @@ END $$;
 CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAGE sql AS $$
   SELECT FROM pg_temp.query(connection, format('SELECT count(*) FROM %s', call)) AS (count bigint) $$;
 
--- Returns the end of an error message, which names each node whose synchronous standby is missing. That explains
--- why other nodes cannot catch up: Spock sends a change only once the synchronous standby has it.
+-- Returns text for an error message, naming each node whose synchronous standby is missing. Spock sends a change
+-- only once that standby has it, so the other nodes cannot catch up with such a node.
 CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('. Commits on %s wait for a synchronous standby (%s): see no-primary.md', node, names), '')
   FROM nodes, pg_temp.query(node, $sql$
@@ -43,8 +43,8 @@ CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS
     WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
       < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
 
--- Returns the end of an error message, which names the transactions that may be blocking the script on a node.
--- These are the three oldest that hold more than a read lock. Prepared transactions have no session, so they are
+-- Returns text for an error message, naming the transactions that may be blocking the script on a node. These are
+-- the three oldest transactions that hold more than a read lock. Prepared transactions have no session, so they are
 -- looked up separately.
 CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql AS $$
   SELECT '. Look at ' || string_agg(name, ', and ') FROM pg_temp.query(node, $sql$
@@ -57,8 +57,8 @@ CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql A
       WHERE database = current_database()) AS blockers (name, began)
     ORDER BY began LIMIT 3 $sql$) AS (name text) $$;
 
--- Waits until no node is still applying a commit from a lost node. An apply worker finishes a commit that it
--- has received even after its provider is gone, so a repair at the same time would apply those changes twice.
+-- Waits until no node is still applying a commit from a lost node. Even after its provider is gone, Spock finishes
+-- applying a commit that has arrived. A repair during that time would apply the same changes twice.
 CREATE FUNCTION pg_temp.wait_for_lost_providers() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE held record; deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
 BEGIN
@@ -147,6 +147,7 @@ HAVING bool_or(has_some AND NOT has_all) AND NOT bool_or(has_all AND NOT has_fil
 DELETE FROM split_tables WHERE name IN (SELECT name FROM tables WHERE NOT is_alike);
 UPDATE tables SET is_alike = false WHERE name IN (TABLE split_tables);
 
+-- The pairs of tables that a foreign key links on any node.
 CREATE TEMP VIEW links AS
 SELECT DISTINCT root, other FROM nodes, pg_temp.query(node, 'TABLE links') AS (root text, other text);
 

@@ -1,5 +1,5 @@
 -- Chooses the node from which a repair takes its rows. This "complete" node is not known to have missed or discarded
--- any commit. One node is chosen for all rows, because a single row does not show whether it includes all earlier
+-- any commit. The same node is used for all rows, because looking at a row cannot show whether it reflects all earlier
 -- writes. Spock can skip a change without a trace. So even the complete node's rows are only a proposal, which the
 -- operator has to approve.
 --

@@ -14,6 +14,7 @@ CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source te
     AS (is_closed boolean)
   WHERE copy_of IS NOT NULL AND is_closed $$;
 
+-- Returns whether a row change is an insert, a delete or an update.
 CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS text LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
 
@@ -31,7 +32,7 @@ BEGIN
       WHERE (a.subject, a.node, a.name, a.source, a.kind)
           = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row))
         AND a.key IS NULL)
-    -- Approving an insert also allows the repair to delete that row again, if the application has since deleted it.
+    -- If the application has since deleted an inserted row, the approval of the insert also covers deleting it.
     AND NOT (c.reason = 'deleted during this repair' AND EXISTS (
       SELECT FROM approved AS a
       WHERE (a.subject, a.node, a.name, a.source, a.kind) = (c.subject, c.node, c.name, c.source, 'insert')))

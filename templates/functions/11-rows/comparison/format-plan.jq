@@ -3,9 +3,11 @@
 include "natural-order";
 include "plan-words";
 
+# Formats rows of six cells as aligned text.
 def table: map(map(tostring)) | (transpose | map(map(length) | max + 2)) as $widths
   | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | "  " + add;
 def sort_by_source_node: sort_by(.source == null, (.source // "" | natural_key));
+# Describes one of the operator's choices for a table, with its --approve ID.
 def describe_choice: "    --approve \(.id)   " + if .source == null then
     "leave it as it is" + if .is_open_ended then ", however many of its rows differ by then (open-ended)" else "" end
   elif .counts == [] then "\(.source) is right: "
@@ -16,6 +18,7 @@ def describe_choice: "    --approve \(.id)   " + if .source == null then
 def describe_proposal: .complete as $complete | .proposal
   | [(select(.is_open_ended) | "give the rows of the missed commits the version of \($complete)"),
     (.open_copies[]? | "make the new node \(.), which is open to clients, match its source node")] | join(", and ");
+# Warns if approving the proposed repair also covers rows that diverge later.
 def explain_open_ended: select(.proposal.is_open_ended)
   | "This choice is open-ended, because Spock may discard more rows before the repair runs. "
     + "Your approval covers those rows too, but only for the nodes, tables and kinds of change shown above";

@@ -7,16 +7,16 @@
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint, is_busy boolean);
 CREATE INDEX ON unexplained (name, key);
--- One row for each table on which the operator must decide. `obstacle` says why the table could not be compared.
--- `busy` counts the rows that applications keep writing. `unseen` counts the busy rows that were never seen to
--- differ.
+-- Lists the tables on which the operator must decide. The column `obstacle` says why a table could not be compared.
+-- The column `busy` counts the rows that applications keep writing, and `unseen` counts the busy rows that were
+-- never seen to differ.
 CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obstacle text, is_blocking boolean,
   is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
   needs_pause boolean, may_be_intended boolean DEFAULT false);
 
 -- Fills the table `unexplained` with the keys of the differing rows that have no proposed repair. Also removes the
 -- keys of equal rows from the table `candidates`, so that those rows are not read again.
-CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.find_unexplained_rows() RETURNS void LANGUAGE sql AS $$
   INSERT INTO unexplained
   SELECT name, key, greatest(max(copies) - min(copies), 1), false FROM states
   WHERE NOT EXISTS (SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key) = (states.name, states.key))
@@ -99,9 +99,9 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
 
   UPDATE questions SET answer = 'leave it' FROM request WHERE is_accepting $$;
 
--- Lists the tables that share a foreign key with an undecided table, one that awaits the operator's decision.
--- Repairing only one side could violate the foreign key, so these tables are compared too. The operator is asked
--- about their differences, even about those that were accepted earlier or may be intended.
+-- Lists the tables that a foreign key links to a table on which the operator must still decide. Repairing only one
+-- side could violate the foreign key, so the linked tables are compared too. The operator is asked about all of
+-- their differences, even accepted or possibly intended ones.
 CREATE TEMP VIEW tied AS
 SELECT name FROM tables WHERE root IN (
   SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
@@ -118,8 +118,8 @@ BEGIN
 END $$;
 
 -- Returns a query with which the operator can look at the rows that have these keys.
-CREATE FUNCTION pg_temp.describe_rows(wanted text, keys text[]) RETURNS text LANGUAGE sql AS $$
-  SELECT text FROM tables, pg_temp.query(largest, format('SELECT pg_temp.describe_lookup(%L, %L)', wanted, keys))
+CREATE FUNCTION pg_temp.build_row_lookup(wanted text, keys text[]) RETURNS text LANGUAGE sql AS $$
+  SELECT text FROM tables, pg_temp.query(largest, format('SELECT pg_temp.build_lookup_query(%L, %L)', wanted, keys))
     AS (text text)
   WHERE name = wanted $$;
 
@@ -131,16 +131,16 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
       WHEN may_be_intended THEN 'that may be intended, but a foreign key ties it to another undecided table'
       WHEN is_blocking THEN withheld.reason ELSE caveat END,
     lookup = CASE WHEN rows > 0 THEN
-      pg_temp.describe_rows(q.name, ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5)) END
+      pg_temp.build_row_lookup(q.name, ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5)) END
   FROM tables LEFT JOIN withheld USING (name)
   LEFT JOIN (SELECT name, count(*) AS busy, count(*) FILTER (WHERE mismatches = 0) AS unseen FROM busy GROUP BY 1)
     AS counts USING (name)
   WHERE tables.name = q.name AND obstacle IS NULL;
   UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
--- Lists the nodes that lack commits, so that the script can suggest one to rebuild. `rows` counts the rows that the
--- rebuild would lose. A node that has only discarded transactions is listed only if no node has missed commits.
--- Otherwise it might have the only copy of those commits.
+-- Lists the nodes that lack commits, so that the script can suggest a node to rebuild. `rows` counts the rows that
+-- the rebuild would lose. If any node has missed commits, only such nodes are listed. A node that has merely
+-- discarded transactions is then left out, because it may have the last copy of the missed commits.
 CREATE TEMP VIEW lagging AS
 WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
   versions AS (

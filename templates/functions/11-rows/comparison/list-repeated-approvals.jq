@@ -1,4 +1,4 @@
-# Prints the --approve IDs that the operator has given although an earlier run has already applied them. Reads the input
+# Prints the operator's --approve IDs that are no longer valid because an earlier run has applied them. Reads the input
 # of a row comparison and its repair plan. Prints nothing if the plan needs no further decision.
 include "plan-words";
 

@@ -31,15 +31,16 @@ SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR 
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
 FROM unexplained JOIN tables USING (name)
 JOIN states AS own USING (name, key) JOIN states AS source USING (name, key),
-  pg_temp.derive_change(own, source) AS change;
+  pg_temp.get_row_change(own, source) AS change;
 
+-- Returns {inserts, deletes, updates}. The updates are whatever remains of the total.
 CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total numeric) RETURNS jsonb LANGUAGE sql
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
 -- Hashes the description of a choice into the ID that the operator passes to --approve. If that ID has been applied
 -- before, it is hashed again, so that an old command cannot approve a new repair: see approvals.sh.
-CREATE FUNCTION pg_temp.make_id(description text) RETURNS text LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.make_approval_id(description text) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE hash text := database || ' ' || description FROM request;
 BEGIN
   LOOP
@@ -49,10 +50,10 @@ BEGIN
   RETURN left(hash, 8);
 END $$;
 
--- Offers all proposed row changes to the operator as one choice. A node with missed commits keeps diverging,
--- because it discards every transaction that updates a missing row. So for such a node, the approval also covers
--- rows that diverge before the repair runs. For a newly copied node that already accepts clients, the approval
--- covers only the rows found so far.
+-- Offers all proposed row changes to the operator as one choice. For a node with missed commits, the approval also
+-- covers rows that diverge before the repair runs. Such a node keeps diverging, because it discards every
+-- transaction that updates a missing row. For a newly copied node that already accepts clients, the approval covers
+-- only the rows found so far.
 CREATE FUNCTION pg_temp.offer_proposed_changes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms
   SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
@@ -62,8 +63,8 @@ CREATE FUNCTION pg_temp.offer_proposed_changes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices SELECT subject, answer, bool_or(key IS NULL), true FROM terms GROUP BY 1, 2 $$;
 
 -- Offers the choices for each undecided table: take one node's rows, or leave the difference. Values in delta-apply
--- columns keep changing while the operator decides. So in a table with such columns, the approval covers updates to
--- any row, provided that the chosen node has missed no commits.
+-- columns keep changing while the operator decides, so in such a table the approval covers updates to any row. That
+-- holds only if the chosen node has missed no commits.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
   SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM missed_commits),
@@ -90,8 +91,8 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms SELECT subject, answer, node, subject, answer, 'update' FROM choices JOIN nodes ON node <> answer
   WHERE is_open_ended AND answer IN (SELECT node FROM nodes);
 
-  -- The choice to leave a table as it is has no row changes to list. Store a hash of the differing keys instead, so
-  -- that approving this choice does not also accept other differences that appear later.
+  -- The choice "leave it" changes no rows, so identify it by a hash of the differing keys instead. Approving this
+  -- choice then does not accept other differences that appear later.
   INSERT INTO terms (subject, answer, key)
   SELECT subject, choices.answer,
     CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
@@ -102,13 +103,13 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   WHERE choices.answer = 'leave it' $$;
 
 -- Builds the choices that the operator can approve, and hashes each choice into its --approve ID. The ID must
--- change when the situation changes, even if the choice lists no rows. So the hash also covers the nodes that may
--- lack commits. For a choice about missed commits, it covers those commits too.
+-- change when the situation changes, even if the choice lists no rows. So the hash also includes the names of the
+-- nodes that may lack commits. For a choice about missed commits, the hash includes their time ranges too.
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.offer_proposed_changes();
   SELECT pg_temp.offer_table_choices();
   ANALYZE terms (subject, answer);
-  UPDATE choices SET id = pg_temp.make_id(ROW(choices.subject, choices.answer, summary.terms,
+  UPDATE choices SET id = pg_temp.make_approval_id(ROW(choices.subject, choices.answer, summary.terms,
     CASE WHEN is_blocking OR is_open_ended THEN ARRAY(SELECT DISTINCT node FROM missed_commits ORDER BY 1) END,
     CASE WHEN is_blocking THEN ROW(losses, nullif(checked, '{}')) END)::text)
   FROM request, (
@@ -117,7 +118,7 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   WHERE (summary.subject, summary.answer) = (choices.subject, choices.answer);
 
   INSERT INTO joint_choices
-  SELECT offered.answer, pg_temp.make_id(string_agg(id, ',' ORDER BY name)), array_agg(id)
+  SELECT offered.answer, pg_temp.make_approval_id(string_agg(id, ',' ORDER BY name)), array_agg(id)
   FROM (SELECT DISTINCT answer FROM choices WHERE subject <> 'the proposal') AS offered,
     choices JOIN questions ON name = subject
   WHERE questions.answer IS NULL AND NOT is_expected AND obstacle IS NULL
@@ -125,8 +126,8 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   GROUP BY 1 HAVING count(*) > 1 AND (offered.answer = 'leave it' OR sum(rows) > 0) $$;
 
 -- Lists the choices that the operator has selected with --approve or --source-of-truth, each with its ID if one was
--- given. An ID for a single table overrides an ID for all tables, which overrides --source-of-truth. Two different
--- answers of the same precedence contradict each other, so both are ignored.
+-- given. The order of precedence is: an ID for a single table, an ID for all tables, and then --source-of-truth.
+-- Two different answers of the same precedence contradict each other, so both are ignored.
 CREATE TEMP VIEW taken AS
 SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM (
   SELECT subject, answer, id, 1 AS rank FROM choices, request WHERE id = ANY (approved)
@@ -173,7 +174,7 @@ CREATE FUNCTION pg_temp.record_operator_decisions() RETURNS void LANGUAGE sql AS
   FROM questions JOIN alternatives USING (name) WHERE source = answer AND is_possible;
   ANALYZE plan_comparison.changes (subject, key);
 
-  -- If an earlier decision on a table now requires a change that was not approved, ask about that table again.
+  -- Ask about a table again if following the operator's earlier decision would now need an unapproved change.
   WITH reopened AS (
     UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
   DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
@@ -194,7 +195,7 @@ CREATE TEMP VIEW proposal AS
 SELECT id, is_open_ended, 'the proposal' NOT IN (SELECT subject FROM pg_temp.find_unapproved()) AS is_approved,
   ARRAY(SELECT DISTINCT node FROM terms WHERE subject = 'the proposal' AND key IS NOT NULL ORDER BY 1) AS open_copies,
   ARRAY(
-    SELECT pg_temp.describe_rows(name, array_agg(key ORDER BY place)) FROM (
+    SELECT pg_temp.build_row_lookup(name, array_agg(key ORDER BY place)) FROM (
       SELECT name, key, row_number() OVER (PARTITION BY name ORDER BY bool_or(new_row IS NULL) DESC, key) AS place
       FROM plan_comparison.changes WHERE subject = 'the proposal' GROUP BY name, key) AS ranked
     WHERE place <= 5 GROUP BY name ORDER BY name) AS lookups

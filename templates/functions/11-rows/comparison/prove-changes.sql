@@ -13,7 +13,7 @@ CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text
   is_unmoved boolean, is_still_there boolean, xid bigint);
 
 -- Fills the table `states` with each node's version of the rows that seemed to differ.
-CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.collect_row_versions() RETURNS void LANGUAGE sql AS $$
   WITH keys AS (SELECT name, key FROM readings GROUP BY 1, 2 HAVING every(is_shared))
   INSERT INTO states
   SELECT keys.name, keys.key, nodes.node, copy_of, true, first.hash, coalesce(first.copies, 0),
@@ -34,7 +34,7 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
 
 -- Returns the insert, update or delete that makes a node's version of a row (`own`) equal to the source node's, or
 -- nothing if they are equal. `xid` is the transaction that wrote the old row.
-CREATE FUNCTION pg_temp.derive_change(own states, source states)
+CREATE FUNCTION pg_temp.get_row_change(own states, source states)
 RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE sql STABLE AS $$
   SELECT CASE WHEN own.has_key OR own.copies > source.copies THEN own.row_json END,
     CASE WHEN own.has_key OR own.copies < source.copies THEN source.row_json END,
@@ -46,6 +46,7 @@ RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE
 CREATE TEMP TABLE missed_writes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
   hash bigint, copies bigint, reason text);
 
+-- Fills the table `missed_writes` with the row writes that a node has missed, or has applied twice.
 CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   WITH versions AS (
       SELECT name, key, origin, at, hash, max(copies) AS copies
@@ -59,8 +60,8 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
   -- Find rows that this repair has inserted although the application had just deleted them. The replicated delete
   -- arrived before the insert, and so had no effect. This applies only to tables that replicate every delete,
-  -- update and truncate; in other tables the row may be meant to stay. find-unapproved.sql relies on the text
-  -- below.
+  -- update and truncate; in other tables the row may be meant to stay. Do not reword the reason below:
+  -- find-unapproved.sql matches it.
   UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair'
   FROM states JOIN plan_comparison.inserts USING (node, name, key, xid) JOIN tables USING (name)
   WHERE is_strict AND has_updates AND has_truncates
@@ -75,7 +76,7 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
 CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
 
 -- Fills the table `withheld` with the tables that must be left out of the proposed repair.
-CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.exclude_tables_from_proposal() RETURNS void LANGUAGE sql AS $$
   WITH RECURSIVE rejected AS (
     SELECT root, rejection FROM plan_comparison.scans JOIN tables USING (name) WHERE rejections >= 2
     UNION SELECT other, rejection FROM rejected JOIN links USING (root))
@@ -85,8 +86,9 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   ) AS reasons (name, reason)
   GROUP BY name $$;
 
--- Proposes to copy rows to a lagging node from the node that has missed no commits. A row is proposed only if a
--- missed write explains its difference, and the lagging node has not written the row since. Proposes nothing if
+-- Proposes repairs for a lagging node, using the rows of the node that has missed no commits. A row is proposed
+-- only if a missed write explains its difference, and the lagging node has not written the row since. Proposes
+-- nothing if
 -- --source-of-truth names a different node.
 CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
@@ -96,7 +98,7 @@ CREATE FUNCTION pg_temp.propose_missed_writes() RETURNS void LANGUAGE sql AS $$
       (array_agg(reason ORDER BY at DESC))[1] AS reason
     FROM missed_writes GROUP BY 1, 2, 3, 4) AS missed
   JOIN states AS own USING (name, key, node) JOIN states AS source USING (name, key),
-    pg_temp.derive_change(own, source) AS change
+    pg_temp.get_row_change(own, source) AS change
   WHERE source.node = (TABLE complete_node) AND own.copy_of IS NULL AND name NOT IN (SELECT name FROM withheld)
     AND (SELECT request.source FROM request) IN ('', source.node)
     AND CASE WHEN own.has_key THEN source.hash IS NOT DISTINCT FROM missed.hash
@@ -113,7 +115,7 @@ CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node
   FROM states AS own
   JOIN states AS source ON (source.name, source.key, source.node) = (own.name, own.key, own.copy_of),
-    pg_temp.derive_change(own, source) AS change
+    pg_temp.get_row_change(own, source) AS change
   WHERE own.is_unmoved AND (source.is_unmoved OR own.hash IS NULL AND source.is_still_there) AND NOT EXISTS (
     SELECT FROM readings JOIN nodes USING (node)
     WHERE (name, key, node, origin) = (own.name, own.key, own.node, id))
@@ -121,10 +123,11 @@ CREATE FUNCTION pg_temp.propose_changes_to_copies() RETURNS void LANGUAGE sql AS
     AND ((SELECT request.source FROM request) IN ('', source.node)
       OR own.node IN (SELECT node FROM pg_temp.list_closed_copies())) $$;
 
+-- Adds the row changes that missed commits or a new copy of a node justify to plan_comparison.changes.
 CREATE FUNCTION pg_temp.propose_row_changes() RETURNS void LANGUAGE sql AS $$
-  SELECT pg_temp.collect_states();
+  SELECT pg_temp.collect_row_versions();
   SELECT pg_temp.list_missed_writes();
-  SELECT pg_temp.withhold_tables();
+  SELECT pg_temp.exclude_tables_from_proposal();
   SELECT pg_temp.propose_missed_writes();
   SELECT pg_temp.propose_changes_to_copies();
   ANALYZE plan_comparison.changes (name, key) $$;

@@ -2,7 +2,7 @@
 -- because a change was still replicating. So each candidate is read twice on every node. The first reading uses a
 -- snapshot, which contains only whole commits. The second reading follows once all nodes have caught up.
 --
--- Defines `read_candidates`, which stores both versions in `readings`.
+-- Defines `reread_differing_rows`, which stores both versions in `readings`.
 -- Writes: temporary tables
 CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz, wall_time timestamptz);
 CREATE TEMP TABLE discards (node text, origin oid, at timestamptz);
@@ -46,8 +46,8 @@ CREATE FUNCTION pg_temp.find_first_missed_commit() RETURNS timestamptz LANGUAGE 
 
 -- Reads Spock's log of discarded transactions, and adds their rows to the comparison. A node that lacks a row
 -- discards every transaction that updates the row. So transactions discarded since the first missed commit count as
--- missed too. Rows discarded since this comparison began are always added, because the table scan may already have
--- passed them.
+-- missed too. Rows whose changes were discarded during this comparison are always added, because the table scan may
+-- have read them too early.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   since timestamptz := pg_temp.find_first_missed_commit();
@@ -86,14 +86,14 @@ BEGIN
   END LOOP;
 END $$;
 
--- Sends the keys of one application table to a node, into its temporary table `staged`.
+-- Sends some of an application table's row keys to a node, which stores them in its temporary table `staged`.
 CREATE FUNCTION pg_temp.stage_keys(connection text, source regclass, wanted text) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.stage(connection, format(
     'SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies, NULL AS xid FROM %s WHERE name = %L',
     source, wanted)) $$;
 
 -- Reads one node's version of a table's seemingly differing rows into the table `readings`.
-CREATE FUNCTION pg_temp.read_table(wanted text, n nodes, connection text, is_later boolean) RETURNS void
+CREATE FUNCTION pg_temp.read_differing_rows(wanted text, n nodes, connection text, is_later boolean) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE needs_stored_key boolean := NOT is_later AND EXISTS (
   SELECT FROM plan_comparison.evidence WHERE (node, kind, name) = (n.node, 'deleted', wanted));
@@ -104,8 +104,8 @@ BEGIN
     coalesce(at, '-infinity'), is_shared, copies, row_json, stored_key
   FROM pg_temp.query(connection, format($sql$
     SELECT key, v.hash, xid, origin, at, v.is_shared, copies, v.row_json,
-      CASE WHEN %L THEN pg_temp.describe_stored_key(t, tid) END
-    FROM pg_temp.get_table(%2$L) AS t, pg_temp.read_versions(%2$L, %3$L) AS v $sql$,
+      CASE WHEN %L THEN pg_temp.encode_live_row_key(t, tid) END
+    FROM pg_temp.get_table(%2$L) AS t, pg_temp.read_row_versions(%2$L, %3$L) AS v $sql$,
     needs_stored_key, wanted, NOT is_later))
     AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint,
       row_json jsonb, stored_key text);
@@ -123,7 +123,7 @@ CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql A
 -- Reads every node's version of the rows that seemed to differ, before and after replication has caught up. A table
 -- without a key is read only once, because its rows are never updated. For such a table, all nodes count the rows
 -- that were committed before the same point in time.
-CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.reread_differing_rows() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN
   PERFORM pg_temp.set_current_table(NULL);
@@ -132,9 +132,9 @@ BEGIN
   PERFORM pg_temp.read_discards();
   FOR scan IN SELECT * FROM scans WHERE has_key AND name IN (SELECT name FROM plan_comparison.candidates) LOOP
     PERFORM pg_temp.set_current_table(scan.name);
-    PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
+    PERFORM pg_temp.read_differing_rows(scan.name, nodes, node, true) FROM nodes;
     PERFORM pg_temp.drop_equal_keys(scan.name) WHERE NOT scan.has_deltas; -- see watch_busy_rows
-    PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
+    PERFORM pg_temp.read_differing_rows(scan.name, nodes, node || ' snapshot', false) FROM nodes;
     PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_not_rewritten(%L)', scan.name)) FROM nodes;
   END LOOP;
   PERFORM pg_temp.execute(node || ' snapshot', 'ROLLBACK') FROM nodes;
@@ -144,8 +144,8 @@ BEGIN
   LOOP
     PERFORM pg_temp.set_current_table(scan.name);
     DELETE FROM plan_comparison.candidates WHERE name = scan.name;
-    PERFORM pg_temp.compare_range(scan.name, '{}', scan.size);
-    PERFORM pg_temp.read_table(scan.name, nodes, node, false) FROM nodes
+    PERFORM pg_temp.compare_key_range(scan.name, '{}', scan.size);
+    PERFORM pg_temp.read_differing_rows(scan.name, nodes, node, false) FROM nodes
     WHERE EXISTS (SELECT FROM plan_comparison.candidates WHERE name = scan.name);
     UPDATE plan_comparison.scans SET is_done = true WHERE name = scan.name;
   END LOOP;

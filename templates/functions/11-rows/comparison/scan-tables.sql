@@ -25,7 +25,8 @@ CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
 
 -- Compares one range of a table's keys across the nodes, and adds the keys whose rows differ to `candidates`. Some
 -- of those may differ only because a change is still replicating.
-CREATE FUNCTION pg_temp.compare_range(wanted text, bounds text[], rows bigint) RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.compare_key_range(wanted text, bounds text[], rows bigint) RETURNS void
+LANGUAGE plpgsql AS $$
 DECLARE
   -- Once the table has shown a difference, checksum smaller groups of rows. That costs more, but pays off if many
   -- rows differ.
@@ -33,7 +34,8 @@ DECLARE
   buckets int := least(rows / CASE WHEN has_differed THEN 15 ELSE 100 END + 100, 100000);
   differing bigint[];
 BEGIN
-  PERFORM pg_temp.send(node, format('SELECT * FROM pg_temp.sum_buckets(%L, %L, %s)', wanted, bounds, buckets)) FROM nodes;
+  PERFORM pg_temp.send(node, format('SELECT * FROM pg_temp.checksum_buckets(%L, %L, %s)', wanted, bounds, buckets))
+  FROM nodes;
   SELECT array_agg(DISTINCT bucket) INTO differing FROM (
     SELECT bucket FROM nodes, pg_temp.receive(node) AS (bucket bigint, sum bigint)
     GROUP BY bucket, sum HAVING count(*) < (SELECT count(*) FROM nodes)) AS sums;
@@ -42,7 +44,8 @@ BEGIN
 
   INSERT INTO plan_comparison.candidates
   SELECT wanted, key COLLATE "C" FROM nodes, pg_temp.query(node, format(
-    'SELECT * FROM pg_temp.list_hashes(%L, %L, %s, %L)', wanted, bounds, buckets, differing)) AS (key text, hash bigint)
+    'SELECT * FROM pg_temp.list_row_hashes(%L, %L, %s, %L)', wanted, bounds, buckets, differing))
+    AS (key text, hash bigint)
   GROUP BY 2 HAVING count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash) ON CONFLICT DO NOTHING;
   IF count(*) > 1000000 FROM plan_comparison.candidates WHERE name = wanted THEN
     DELETE FROM plan_comparison.candidates WHERE name = wanted;
@@ -68,7 +71,7 @@ BEGIN
       started := clock_timestamp();
       SELECT key INTO next FROM pg_temp.query(scan.largest, format(
         'SELECT pg_temp.find_end_of_key_range(%L, %L, %s)', scan.name, scan.bound, scan.step)) AS (key text);
-      PERFORM pg_temp.compare_range(scan.name, ARRAY[scan.bound, next],
+      PERFORM pg_temp.compare_key_range(scan.name, ARRAY[scan.bound, next],
         CASE WHEN next IS NULL THEN least(scan.step, scan.size) ELSE scan.step END);
       UPDATE plan_comparison.scans SET bound = next, is_done = next IS NULL, rows = rows + step,
         step = least(greatest(step / greatest(extract(epoch FROM clock_timestamp() - started), 0.25), 100), 500000)

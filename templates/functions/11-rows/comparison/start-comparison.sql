@@ -8,13 +8,14 @@
 --   changes      the planned row changes. Each one's `subject` says which of the operator's choices it belongs to
 --   inserts      the rows that a repair has inserted, each with its transaction
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
+-- Summarizes the comparison's input as text. An unfinished comparison is resumed only if this text is the same.
 CREATE TEMP VIEW subject AS
 SELECT ROW('layout 6', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
 -- Creates the empty tables in which a comparison keeps its progress.
-CREATE FUNCTION pg_temp.create_state() RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.create_comparison_tables() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   DROP SCHEMA IF EXISTS plan_comparison CASCADE;
   CREATE SCHEMA plan_comparison;
@@ -37,8 +38,8 @@ BEGIN
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 
--- Finds out what certain commits have changed, by reading the WAL of the node named in the argument `holder`. The
--- argument `call` is an SQL function call that puts those commits into the table `commits` on that node.
+-- Reads a node's WAL to find out what certain commits have changed. The argument `holder` names the node. The
+-- argument `call` is a function call that selects the commits, by filling that node's table `commits`.
 -- `origin_id` is 0 for the node's own commits.
 CREATE FUNCTION pg_temp.examine_wal(holder text, origin_id oid, call text)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
@@ -53,7 +54,7 @@ CREATE FUNCTION pg_temp.is_logging_discards(node text) RETURNS boolean LANGUAGE 
   FROM pg_temp.query(node, $sql$ SELECT current_setting('spock.exception_logging', true) $sql$) AS (logging text) $$;
 
 -- Finds out from the WAL which tables the missed or repeated commits have changed.
-CREATE FUNCTION pg_temp.collect_evidence() RETURNS void LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.examine_missed_commits() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO plan_comparison.losses
   SELECT loss.node, origin, origin_id, to_timestamp(after),
@@ -76,7 +77,7 @@ BEGIN
   -- A commit that was applied twice does not prove that rows differ, but shows which tables to compare.
   INSERT INTO plan_comparison.evidence (node, kind, name)
   SELECT DISTINCT node, CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
-  FROM nodes, pg_temp.examine_wal(node, 0, format('pg_temp.find_replays(%L, %L)', replayed->>0, replayed->>1))
+  FROM nodes, pg_temp.examine_wal(node, 0, format('pg_temp.find_repeated_commits(%L, %L)', replayed->>0, replayed->>1))
   WHERE replayed <> '[]'
   UNION SELECT node, 'anything', NULL FROM nodes WHERE replayed = '[]';
   ANALYZE plan_comparison.evidence;
@@ -87,6 +88,6 @@ DO $$ BEGIN
     PERFORM FROM plan_comparison.state JOIN subject USING (subject) WHERE advanced_at > now() - interval '1 day';
     IF FOUND THEN RETURN; END IF;
   END IF;
-  PERFORM pg_temp.create_state();
-  PERFORM pg_temp.collect_evidence();
+  PERFORM pg_temp.create_comparison_tables();
+  PERFORM pg_temp.examine_missed_commits();
 END $$;

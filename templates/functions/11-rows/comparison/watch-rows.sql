@@ -11,8 +11,8 @@ CREATE TEMP TABLE samples (name text COLLATE "C", key text COLLATE "C", hash big
 CREATE TEMP VIEW watched AS SELECT * FROM busy WHERE mismatches < 3;
 
 -- Reads the frequently written rows on all nodes at the same moment, and stores their hashes in `samples`. Returns
--- the time up to which every commit had replicated to all nodes at that moment.
-CREATE FUNCTION pg_temp.take_samples() RETURNS timestamptz LANGUAGE plpgsql AS $$
+-- a cutoff time: every earlier commit had reached all nodes when the rows were read.
+CREATE FUNCTION pg_temp.sample_busy_rows() RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE connections text[] := array_agg(node || ' snapshot') FROM nodes; connection text; snapshots jsonb; wanted text;
 BEGIN
   DELETE FROM samples;
@@ -25,7 +25,8 @@ BEGIN
     PERFORM pg_temp.set_current_table(wanted);
     PERFORM pg_temp.stage_keys(connection, 'watched', wanted);
     INSERT INTO samples SELECT wanted, * FROM pg_temp.query(connection, format(
-      'SELECT key, hash, at FROM pg_temp.read_versions(%L, false)', wanted)) AS (key text, hash bigint, at timestamptz);
+      'SELECT key, hash, at FROM pg_temp.read_row_versions(%L, false)', wanted))
+      AS (key text, hash bigint, at timestamptz);
     PERFORM pg_temp.perform(connection, format('pg_temp.require_not_rewritten(%L)', wanted));
   END LOOP;
   PERFORM pg_temp.set_current_table(NULL);
@@ -35,8 +36,8 @@ BEGIN
     pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen_commit(%L)', snapshots->>c)) AS (at timestamptz);
 END $$;
 
--- Lists the keys of the rows that have been overwritten on every node since they were first seen to differ. The
--- overwrite has removed the difference, because only tables whose updates replicate the whole row are considered.
+-- Lists the keys of the rows that have been overwritten on every node since they were first seen to differ. Such a
+-- row no longer differs, provided that an update replicates the whole row. Tables with partial updates are skipped.
 CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key text) LANGUAGE sql AS $$
   SELECT name, key FROM readings JOIN tables USING (name) WHERE has_whole_updates GROUP BY name, key
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
@@ -52,7 +53,7 @@ BEGIN
   EXCEPT SELECT name, key FROM plan_comparison.changes
   EXCEPT SELECT * FROM pg_temp.list_overwritten_keys();
   WHILE EXISTS (TABLE watched) AND clock_timestamp() < deadline LOOP
-    horizon := pg_temp.take_samples();
+    horizon := pg_temp.sample_busy_rows();
     WITH results AS (
         SELECT name, key, coalesce(max(at) < horizon, true) AS is_at_rest, every(has_deltas) AS has_deltas,
           count(hash) = 0 OR count(hash) = (SELECT count(*) FROM nodes) AND min(hash) = max(hash) AS is_equal

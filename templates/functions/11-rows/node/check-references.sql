@@ -1,6 +1,7 @@
 -- Defines `check_references`, which fails if this transaction's changes to a table have broken a foreign key. A repair
--- runs with session_replication_role = replica, so Postgres does not check foreign keys. Turning Postgres's checks on
--- would also cascade the changes to other tables. Each table is read with the privileges of its owner.
+-- runs with session_replication_role = replica, so Postgres does not check foreign keys. Postgres's own checks must
+-- stay off, because they would cascade the changes to other tables. Each table is read with the privileges of its
+-- owner.
 -- Writes: temporary tables
 
 -- Lists the foreign keys from and to a table. `child_match` and `parent_match` are SQL conditions that test whether
@@ -27,11 +28,11 @@ RETURNS TABLE (name name, child regclass, parent regclass, child_columns text[],
   GROUP BY 1, 2, 3 $$;
 
 -- Returns the values of the named columns from a row in JSON form.
-CREATE FUNCTION pg_temp.pick_values(row_json jsonb, names text[]) RETURNS text[] LANGUAGE sql
+CREATE FUNCTION pg_temp.extract_columns(row_json jsonb, names text[]) RETURNS text[] LANGUAGE sql
 RETURN ARRAY(SELECT row_json->>name FROM unnest(names) AS name);
 
 -- Returns the keys from the temporary table `staged` that match a row of `relation`, according to `condition`.
-CREATE FUNCTION pg_temp.find_staged(relation regclass, condition text) RETURNS SETOF text[] LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.find_matching_keys(relation regclass, condition text) RETURNS SETOF text[] LANGUAGE sql AS $$
   SELECT key FROM pg_temp.run_as_owner(relation, 'key text[], old_row jsonb, new_row jsonb', format(
     'SELECT s.key, NULL::jsonb, NULL::jsonb FROM pg_temp.staged AS s WHERE EXISTS (SELECT FROM %s %s AS t WHERE %s)',
     (SELECT 'ONLY' FROM pg_class WHERE oid = relation AND relkind = 'r'), relation, condition))
@@ -50,12 +51,12 @@ BEGIN
     FROM plan_recovery.changes, LATERAL (
       SELECT link.child_columns, new_row, old_row WHERE link.is_child
       UNION ALL SELECT link.parent_columns, old_row, new_row WHERE link.is_parent) AS sides (names, one, other),
-      pg_temp.pick_values(one, names) AS value
+      pg_temp.extract_columns(one, names) AS value
     WHERE (xid, table_name) = (pg_current_xact_id(), wanted) AND array_position(value, NULL) IS NULL
-      AND value <> pg_temp.pick_values(other, names);
-    present := ARRAY(SELECT pg_temp.find_staged(link.parent, link.parent_match || ' FOR KEY SHARE')::text);
+      AND value <> pg_temp.extract_columns(other, names);
+    present := ARRAY(SELECT pg_temp.find_matching_keys(link.parent, link.parent_match || ' FOR KEY SHARE')::text);
     DELETE FROM staged WHERE key::text IN (SELECT unnest(present));
-    IF EXISTS (SELECT FROM pg_temp.find_staged(link.child, link.child_match)) THEN
+    IF EXISTS (SELECT FROM pg_temp.find_matching_keys(link.child, link.child_match)) THEN
       RAISE foreign_key_violation USING MESSAGE = format('rows of %s would violate the foreign key %I to %s',
         link.child, link.name, link.parent);
     END IF;

@@ -11,7 +11,7 @@ CREATE FUNCTION pg_temp.split_tuple(oid, bytea, int, int, text) RETURNS bytea[]
 LANGUAGE c AS 'pageinspect', 'tuple_data_split';
 
 -- Returns the on-disk bytes of a tuple's key columns, in hexadecimal.
-CREATE FUNCTION pg_temp.describe_key(t tables, data bytea, infomask int, infomask2 int, bits text) RETURNS text
+CREATE FUNCTION pg_temp.encode_key_bytes(t tables, data bytea, infomask int, infomask2 int, bits text) RETURNS text
 LANGUAGE sql RETURN (
   SELECT string_agg(encode(attributes[number], 'hex'), ' ' ORDER BY place)
   FROM pg_temp.split_tuple(t.id, data, infomask, infomask2, bits) AS attributes,
@@ -19,8 +19,8 @@ LANGUAGE sql RETURN (
 
 -- Returns the on-disk bytes of the key of a tuple from the WAL. Such a tuple starts with the last 5 of the 23 bytes
 -- of its header. Then come its null bitmap and its data.
-CREATE FUNCTION pg_temp.describe_logged_key(t tables, tuple bytea) RETURNS text LANGUAGE sql RETURN (
-  SELECT pg_temp.describe_key(t, substr(tuple, 6 + get_byte(tuple, 4) - 23), infomask, infomask2, (
+CREATE FUNCTION pg_temp.encode_wal_key(t tables, tuple bytea) RETURNS text LANGUAGE sql RETURN (
+  SELECT pg_temp.encode_key_bytes(t, substr(tuple, 6 + get_byte(tuple, 4) - 23), infomask, infomask2, (
     SELECT string_agg(get_bit(tuple, 40 + bit)::text, '' ORDER BY bit)
     FROM generate_series(0, ((infomask2 & 2047) + 7) / 8 * 8 - 1) AS bit WHERE infomask & 1 = 1))
   FROM CAST(get_byte(tuple, 0) + 256 * get_byte(tuple, 1) AS int) AS infomask2,
@@ -28,7 +28,7 @@ CREATE FUNCTION pg_temp.describe_logged_key(t tables, tuple bytea) RETURNS text 
 
 -- Returns the on-disk bytes of a live row's key. The caller must hold a snapshot that sees the row, so that VACUUM
 -- cannot remove it.
-CREATE FUNCTION pg_temp.describe_stored_key(t tables, tid tid) RETURNS text LANGUAGE sql RETURN (
-  SELECT pg_temp.describe_key(t, t_data, t_infomask, t_infomask2, t_bits)
+CREATE FUNCTION pg_temp.encode_live_row_key(t tables, tid tid) RETURNS text LANGUAGE sql RETURN (
+  SELECT pg_temp.encode_key_bytes(t, t_data, t_infomask, t_infomask2, t_bits)
   FROM CAST(tid::text AS point) AS place, pg_temp.list_items(pg_temp.read_page(t.name, place[0]::bigint))
   WHERE lp = place[1]);

@@ -48,6 +48,7 @@ WHERE attrelid IN (SELECT id FROM members) AND attnum > 0 AND NOT attisdropped;
 CREATE INDEX ON columns (id);
 ANALYZE members (id), columns (id, number, place, is_writable, is_replicated);
 
+-- The reasons why the script proposes no repair for a table, and leaves the choice to the operator.
 CREATE TEMP VIEW caveats (id, caveat) AS
 SELECT id, CASE WHEN 'delta_apply_function' = ANY (options)
   THEN format('%I is a delta-apply column, so check it against your ledger', name)
@@ -126,12 +127,14 @@ LEFT JOIN (SELECT id, string_agg(DISTINCT caveat, '; ') AS caveat FROM caveats G
     CASE WHEN has_updates OR key_list IS NULL THEN hashed_row ELSE hashed_key END) AS hash;
 CREATE UNIQUE INDEX ON tables (name);
 
--- A staging table for the keys or rows that the next statement reads or writes. The grant lets that statement run
--- as a table's owner, and is safe because only this session can see a temporary table.
+-- A staging table for the keys or rows that the next statement reads or writes. That statement runs as an
+-- application table's owner, who therefore needs SELECT. Granting it to PUBLIC is safe, because only this session
+-- can see a temporary table.
 CREATE TEMP TABLE staged (key text[], old_row jsonb, new_row jsonb, copies bigint, origin oid, at timestamptz,
   old_xid bigint);
 GRANT SELECT ON staged TO PUBLIC;
 
+-- Returns the description of a replicated table, or fails if the table is no longer replicated.
 CREATE FUNCTION pg_temp.get_table(wanted text) RETURNS tables LANGUAGE plpgsql AS $$ DECLARE t tables;
 BEGIN
   SELECT * INTO t FROM tables WHERE name = wanted;
@@ -141,5 +144,5 @@ END $$;
 
 -- Builds the SQL condition that a table's row `t` has the key in `s`, a row of the temporary table `staged`. The
 -- keys are compared by value, so that the index is used. They are also compared as text, to tell 1.0 from 1.00.
-CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
+CREATE FUNCTION pg_temp.build_key_match(t tables) RETURNS text LANGUAGE sql
 RETURN concat(t.key_match || ' AND ', t.key_text, ' = s.key');

@@ -1,5 +1,5 @@
--- Prepares a session of the comparison. The settings make every node format a value as the same text, and limit the
--- session's memory. They also keep the session's temporary objects from firing event triggers.
+-- Prepares a Postgres session for the row comparison. The settings make every node format a value as the same text, and
+-- limit the session's memory. They also keep the session's temporary objects from firing event triggers.
 SET TimeZone = UTC; SET IntervalStyle = postgres; SET bytea_output = hex; SET extra_float_digits = 3;
 SET lc_monetary = 'C'; SET row_security = off; SET session_replication_role = replica;
 SET work_mem = '16MB'; SET hash_mem_multiplier = 1; SET max_parallel_workers_per_gather = 0;

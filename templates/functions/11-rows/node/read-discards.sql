@@ -8,9 +8,8 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
   remote_old_tup, remote_new_tup
 FROM spock.exception_log;
 
--- Returns when Spock first discarded a valid transaction, which it does if its connection breaks in
--- mid-transaction. Such a transaction is recognized in spock.exception_log: none of its entries has an error of its
--- own.
+-- Returns the time at which Spock first discarded a valid transaction. Spock does that if its connection breaks in
+-- mid-transaction. In spock.exception_log, no entry of such a transaction has an error of its own.
 CREATE FUNCTION pg_temp.find_first_needless_discard(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
   HAVING min(retry_errored_at) > since
@@ -18,7 +17,7 @@ CREATE FUNCTION pg_temp.find_first_needless_discard(since timestamptz) RETURNS t
   ORDER BY 1 LIMIT 1 $$;
 
 -- Returns the key columns of a row from Spock's exception log, or null if one of them is missing.
-CREATE FUNCTION pg_temp.pick_key(t tables, tuple jsonb) RETURNS jsonb LANGUAGE sql
+CREATE FUNCTION pg_temp.extract_key(t tables, tuple jsonb) RETURNS jsonb LANGUAGE sql
 RETURN (SELECT jsonb_object_agg(attname, value) FROM jsonb_to_recordset(tuple) AS (attname text, value jsonb)
   WHERE attname = ANY (t.key_names) HAVING count(value) = cardinality(t.key_names));
 
@@ -29,7 +28,7 @@ BEGIN
   DELETE FROM staged;
   INSERT INTO staged (new_row, copies, origin, at)
   SELECT DISTINCT key, copies, origin, at
-  FROM discards, pg_temp.pick_key(t, remote_new_tup) AS new_key, pg_temp.pick_key(t, remote_old_tup) AS old_key,
+  FROM discards, pg_temp.extract_key(t, remote_new_tup) AS new_key, pg_temp.extract_key(t, remote_old_tup) AS old_key,
     LATERAL (VALUES (new_key, 1), (nullif(old_key, new_key), 0)) AS keys (key, copies)
   WHERE name = wanted AND greatest(at, discarded_at) >= since AND key IS NOT NULL;
   RETURN QUERY SELECT * FROM pg_temp.read_as_owner(NULL::version, t, format(

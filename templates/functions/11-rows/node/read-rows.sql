@@ -9,6 +9,7 @@ CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, a
 -- then run with the default one: see run-as-owner.sql.
 SELECT set_config('plan.usual_path', concat_ws(', ', 'pg_catalog', nullif(reset_val, ''), 'pg_temp'), false)
 FROM pg_settings WHERE name = 'search_path';
+-- Parses a query with the safe search path, and then runs it with the default one. Used by read_as_owner.
 CREATE FUNCTION pg_temp.run_query(anyelement, text) RETURNS SETOF anyelement LANGUAGE plpgsql AS $$
 DECLARE result refcursor := 'plan_result';
 BEGIN
@@ -18,8 +19,8 @@ BEGIN
 END $$;
 
 -- Runs a query as the table's owner, and rolls back any side effects. Even planning a query can call the owner's
--- functions, which must not run as superuser. SECURITY DEFINER is used, because those functions could undo a SET
--- ROLE. All reads share one function, run_query, because a session never frees a compiled function's memory.
+-- functions, which must not run as superuser. They could undo a SET ROLE, so SECURITY DEFINER is used instead. To
+-- save memory, all reads share the function run_query: a session never frees a compiled function.
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -36,7 +37,7 @@ END $$;
 
 -- Builds the SQL that selects a range of keys. If a key column has a type from an extension, the range uses only
 -- the key's first column. The reason is that (a, b) > (x, y) cannot take a different operator for each column.
-CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
+CREATE FUNCTION pg_temp.build_range_sql(t tables, bounds text[]) RETURNS text LANGUAGE sql
 RETURN format('ONLY %s AS t WHERE ', t.name) || (
   SELECT coalesce(string_agg(condition, ' AND '), 'true')
   FROM unnest(bounds, '{>,<=}'::text[]) AS side (bound, operator), LATERAL (
@@ -56,37 +57,39 @@ RETURN CASE WHEN t.has_key THEN 'true' ELSE (
     <= CASE (pg_xact_commit_timestamp_origin(t.xmin)).roident %s ELSE 'infinity' END ELSE true END$$,
     min(at), string_agg(format('WHEN %s THEN %L::timestamptz', origin, at), ' ')) FROM cutoffs) END;
 
--- Finds the end of the next range of keys to compare. Returns the key that lies `rows` rows after the given key, or
--- null at the end of the table.
+-- Finds the end of the next range of keys to compare. The argument `rows` is the size of the range. Returns the
+-- range's last key, or null at the end of the table.
 CREATE FUNCTION pg_temp.find_end_of_key_range(name text, after text, rows int) RETURNS text LANGUAGE sql AS $$
   SELECT key FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
-    t.key_text, t.key_list, pg_temp.select_range(t, ARRAY[after]), rows)) $$;
+    t.key_text, t.key_list, pg_temp.build_range_sql(t, ARRAY[after]), rows)) $$;
 
 -- Divides a range of a table's rows into groups ("buckets"), and returns a checksum for each group. A row's bucket
--- depends only on its key, so that list_hashes finds the row in the same bucket after an update. OFFSET 0 keeps
+-- depends only on its key, so that list_row_hashes finds the row in the same bucket after an update. OFFSET 0 keeps
 -- Postgres from sorting whole rows and hashing them twice.
-CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.checksum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum
+LANGUAGE sql AS $$
   SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT mod(%1$s, %2$s)::text, mod(sum(hash), 9223372036854775807)::bigint
     FROM (SELECT %s AS key_hash, %s AS hash FROM %s AND %s AND %s OFFSET 0) AS hashes GROUP BY mod(%1$s, %2$s)',
     CASE WHEN t.has_key THEN 'key_hash' ELSE 'hash' END, buckets, coalesce(t.key_hash, '0'), t.scan_hash,
-    pg_temp.select_range(t, bounds), t.is_shared, pg_temp.build_cutoff_condition(t))) AS sums $$;
+    pg_temp.build_range_sql(t, bounds), t.is_shared, pg_temp.build_cutoff_condition(t))) AS sums $$;
 
 -- Returns the key and hash of each row in the buckets (groups of rows) that the argument `wanted` lists. Those are
 -- the buckets whose checksums differ between nodes. For a table without a key, returns each row hash with its
 -- count.
-CREATE FUNCTION pg_temp.list_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
+CREATE FUNCTION pg_temp.list_row_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, %s FROM %s AND %s AND %s AND mod(%s, %s) = ANY (%L::bigint[]) %s',
-    t.key_text, CASE WHEN t.has_key THEN t.scan_hash ELSE 'count(*)' END, pg_temp.select_range(t, bounds), t.is_shared,
+    t.key_text, CASE WHEN t.has_key THEN t.scan_hash ELSE 'count(*)' END,
+    pg_temp.build_range_sql(t, bounds), t.is_shared,
     pg_temp.build_cutoff_condition(t), coalesce(t.key_hash, t.hash), buckets, wanted,
     CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
 
 -- Reads this node's version of the rows whose keys are in the temporary table `staged`. In a table without a key,
 -- identical rows of one transaction are grouped and counted.
-CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.read_row_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
   SELECT versions.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::version, t, format(
     CASE WHEN t.has_key THEN $sql$
       SELECT s.key::text, hash, xid::text::bigint, roident, timestamp, is_shared, 1::bigint, tid, row_json
@@ -99,11 +102,11 @@ CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS S
         FROM ONLY %4$s AS t WHERE %2$s AND %6$s AND %1$s IN (SELECT key[1]::bigint FROM pg_temp.staged)
         GROUP BY 1, 2) AS found, pg_xact_commit_timestamp_origin(xid) $sql$ END,
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
-    pg_temp.match_key(t), pg_temp.build_cutoff_condition(t))) AS versions $$;
+    pg_temp.build_key_match(t), pg_temp.build_cutoff_condition(t))) AS versions $$;
 
--- Returns the timestamp of the earliest commit that a snapshot could not see. Spock's bookkeeping transactions
--- reuse the timestamp of an earlier commit. So of all transactions with the same timestamp, only the first is
--- tested.
+-- Returns the timestamp of the earliest commit that a snapshot could not see. If several transactions have the same
+-- timestamp, only the first is tested. The others are Spock's bookkeeping, which reuses the timestamp of an earlier
+-- commit.
 CREATE FUNCTION pg_temp.find_earliest_unseen_commit(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT timestamp FROM (
       SELECT generate_series(greatest(pg_snapshot_xmax(snapshot)::text::bigint - 10000, 3),
@@ -114,7 +117,7 @@ CREATE FUNCTION pg_temp.find_earliest_unseen_commit(snapshot pg_snapshot) RETURN
   HAVING NOT pg_visible_in_snapshot(min(id), snapshot) ORDER BY 1 LIMIT 1 $$;
 
 -- Returns a query with which the operator can see the rows that have these keys.
-CREATE FUNCTION pg_temp.describe_lookup(name text, keys text[]) RETURNS text LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.build_lookup_query(name text, keys text[]) RETURNS text LANGUAGE sql AS $$
   SELECT format('SELECT * FROM ONLY %s AS t WHERE (%s) IN (%s);', t.name, coalesce(t.key_list, t.hash), (
     SELECT string_agg((SELECT format('(%s)', string_agg(quote_literal(part), ', ')) FROM unnest(key::text[]) AS part), ', ')
     FROM unnest(keys) AS key))

@@ -1,12 +1,12 @@
--- Defines `examine_commits`, which reads from this node's WAL which tables certain commits have written, and which keys
--- they have deleted. That shows what another node lacks if it has missed those commits.
+-- Defines `examine_commits`, which looks up certain commits in this node's WAL. It finds the tables that they wrote to,
+-- and the keys that they deleted. That shows what another node lacks if it has missed those commits.
 -- Writes: temporary tables
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- Lists the subtransactions in which Spock has added a replicated amount to a delta-apply column of a newer local
--- row. Such a subtransaction carries the local row's origin and commit time, and not its parent transaction's. So
--- the functions below must not take it for a commit of that origin.
+-- Lists the subtransactions that the functions below must ignore, because their origin is misleading. Spock uses
+-- such a subtransaction to add a replicated amount to a delta-apply column of a newer local row. The subtransaction
+-- then carries that row's origin and commit time, instead of its parent transaction's.
 CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
 -- Fills the table `commits` with the transactions that the node `origin` committed between two times. Returns false
@@ -31,9 +31,9 @@ BEGIN
   RETURN false;
 END $$;
 
--- Fills the table `commits` with the transactions that may have been applied twice. Searches a range of transaction
--- IDs for transactions that repeat the origin and commit time of an earlier transaction.
-CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean LANGUAGE sql AS $$
+-- Fills the table `commits` with the transactions that may have been applied twice. Such a transaction has the same
+-- origin and commit time as an earlier one. The arguments are the range of transaction IDs to search.
+CREATE FUNCTION pg_temp.find_repeated_commits(first bigint, last bigint) RETURNS boolean LANGUAGE sql AS $$
   INSERT INTO commits SELECT unnest((array_agg(xid ORDER BY id))[2:]), timestamp
   FROM generate_series(first, last) AS id, CAST(id::text::xid8 AS xid) AS xid, pg_xact_commit_timestamp_origin(xid)
   WHERE roident <> 0 GROUP BY roident, timestamp;
@@ -44,7 +44,7 @@ CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean 
 -- - a record from before the first transaction
 -- - a record of the last transaction
 -- - a commit record for every commit time. (Transaction IDs would not do: a subtransaction has no commit record.)
-CREATE FUNCTION pg_temp.find_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.load_wal_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   first_age int := max(age(xid)) FROM commits;
   last_age int := min(age(xid)) FROM commits;
@@ -76,8 +76,8 @@ BEGIN
   RETURN false;
 END $$;
 
--- Returns the old key from the WAL record of a delete, or of an update that changes the key. The key is at the end
--- of the record, which pg_walinspect does not show. So it is read from the WAL file, skipping the page headers.
+-- Returns the old key from the WAL record of a delete, or of an update that changes the key. pg_walinspect does not
+-- show the end of the record, where the key is. So the key is read from the WAL file, skipping the page headers.
 CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
   SELECT substr(string_agg(pg_read_binary_file(path, (low - first)::bigint, (high - low)::bigint),
       '' ORDER BY page), r.record_length - length + 1, length)
@@ -98,7 +98,9 @@ RETURNS TABLE (kind text, name text, detail text, at timestamptz)
 LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (TABLE commits) THEN RETURN; END IF;
-  IF NOT pg_temp.find_records(origin) THEN RETURN QUERY SELECT 'doubt', NULL, 'are no longer all in the WAL', now(); END IF;
+  IF NOT pg_temp.load_wal_records(origin) THEN
+    RETURN QUERY SELECT 'doubt', NULL, 'are no longer all in the WAL', now();
+  END IF;
   RETURN QUERY
   WITH changes AS (
       SELECT r, pg_filenode_relation(place[1]::oid, place[3]::oid) AS relation
@@ -117,7 +119,7 @@ BEGIN
   -- A replicated commit with subtransactions may have changed any table that has delta-apply columns.
   UNION ALL SELECT 'written', t.name, NULL, min(r.at) FROM tables AS t, records AS r
   WHERE has_deltas AND record_type = 'COMMIT' AND description ~ 'subxacts:.*origin:' GROUP BY t.name
-  UNION ALL SELECT 'deleted', (t).name, pg_temp.describe_logged_key(t, tuple), deletes.at FROM deletes
+  UNION ALL SELECT 'deleted', (t).name, pg_temp.encode_wal_key(t, tuple), deletes.at FROM deletes
   WHERE (t).has_portable_key
   UNION ALL (
     SELECT 'doubt', NULL, format('have deleted rows of %s, whose type of key cannot be read from the WAL', (t).name), now()

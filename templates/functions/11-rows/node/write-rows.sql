@@ -38,8 +38,9 @@ CREATE FUNCTION pg_temp.list_columns(t tables, sample jsonb, OUT names text, OUT
 -- An undo does not know the xmin, so it checks only the values.
 CREATE FUNCTION pg_temp.build_unchanged_row_condition(t tables) RETURNS text LANGUAGE sql
 RETURN format('%s AND %s @> s.old_row AND (s.old_xid IS NULL OR t.xmin::text::bigint = s.old_xid)',
-  pg_temp.match_key(t), t.whole_json);
+  pg_temp.build_key_match(t), t.whole_json);
 
+-- Applies a table's planned deletes. A row that has changed since it was read is kept.
 CREATE FUNCTION pg_temp.delete_rows(repair text, t tables) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.write_as_owner(repair, t, format(CASE WHEN t.has_key THEN $sql$
       DELETE FROM ONLY %1$s AS t USING pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s
@@ -77,13 +78,15 @@ EXCEPTION WHEN unique_violation OR exclusion_violation OR generated_always THEN
     t.name, condition, t.whole_json, whole.names, whole.new_values));
 END $$;
 
+-- Applies a table's planned inserts. A row is skipped if its key already exists.
 CREATE FUNCTION pg_temp.insert_rows(repair text, t tables) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.write_as_owner(repair, t, format($sql$
       INSERT INTO %1$s AS t (%2$s) OVERRIDING SYSTEM VALUE
       SELECT %3$s FROM pg_temp.staged AS s, generate_series(1, s.copies)
       WHERE s.old_row IS NULL AND NOT EXISTS (SELECT FROM ONLY %1$s AS t WHERE %4$s)
       RETURNING %5$s, NULL::jsonb, %6$s $sql$,
-    t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.match_key(t) ELSE 'false' END, t.key_text, t.row_json))
+    t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.build_key_match(t) ELSE 'false' END,
+    t.key_text, t.row_json))
   FROM (SELECT new_row FROM staged WHERE old_row IS NULL LIMIT 1) AS sample, pg_temp.list_columns(t, new_row) $$;
 
 -- Fails if Postgres's shared lock table is nearly full. If the repair filled it, applications' statements would
@@ -96,9 +99,9 @@ BEGIN
   END IF;
 END $$;
 
--- Applies the planned changes to one table. All triggers are disabled, even replica triggers, because the repair
--- plan already includes what triggers wrote to other tables. Deletes come first, because they may free a unique
--- value.
+-- Applies the planned changes to one table. All triggers are disabled, even replica triggers. Their writes to other
+-- tables are already in the repair plan, and must not be made twice. Deletes come first, because they may free a
+-- unique value.
 CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE t tables := pg_temp.get_table(name); disable text; enable text;
 BEGIN
