@@ -28,7 +28,7 @@ main() {
   check_missing_files
   check_extra_files
   check_checksums
-  check_modes
+  check_file_modes
   check_shared_functions
   sha256sum SHA256SUMS
   if ((STATUS == 0)); then
@@ -44,6 +44,7 @@ report_mismatch() {
   STATUS=1
 }
 
+# Checks that every line of SHA256SUMS has a checksum and a path inside the bundle.
 check_manifest() {
   local line
   local -a lines
@@ -88,7 +89,7 @@ check_checksums() {
 }
 
 # Reports files that are world-writable, setuid or setgid, or have the wrong execute bit, because root runs these files.
-check_modes() {
+check_file_modes() {
   local modes mode path expected
   # Skip names with a line break. No bundle has such a file, so check_extra_files has already reported it.
   modes=$(find . -type f ! -path $'*\n*' -printf '%m %P\n')

@@ -1,7 +1,9 @@
 # The backups that triage.sh offers as restore sources.
 
-# Starts verifying the backups that could be restored: any that --from or the inventory names, the ten newest local
-# backups, and the snapshots of earlier recoveries. The triage report waits only for the first of these checks.
+# Starts verifying each backup that could be restored. The triage report waits only for the first. The order is:
+#   the backups that --from and the inventory name;
+#   the ten newest local backups;
+#   the snapshots of earlier recoveries.
 start_backup_checks() {
   local listing file count=0
   local -a newest=()
@@ -45,6 +47,7 @@ get_backup_kind() {
   fi
 }
 
+# Verifies one backup for the triage report, and prints its details. The argument `number` is its place in the queue.
 check_backup_file() {
   local file="$1" number="$2"
   local directory="${SCRATCH}/backup.${number}" status=0 kind manifest backup_ca own_ca

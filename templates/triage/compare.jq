@@ -13,11 +13,12 @@ def duration:
   else . / 86400 | round | plural("day") end;
 def epoch: fromdateiso8601? // null;
 def format_time: if . == null then "unknown" else sub("T"; " ") | sub("Z$"; " UTC") end;
-# Describes how new a host's etcd data is.
+# Describes how new a host's etcd data is, as "revision N, raft index N".
 def position: "revision \(.revision)" + if .raftIndex then ", raft index \(.raftIndex)" else "" end;
-# Says where a host's revision was read.
+# Says where a host's revision came from: its running etcd, a copy of its data, or another host's report.
 def origin: {running: "reported by its etcd", copy: "read from a copy"}[.state] // "seen from \(.observer)";
 
+# True if the input is a triage report, as triage.sh --json writes it.
 def is_evidence:
   type == "object" and .format == "evidence/1" and all(.host, .cluster, .time; type == "string")
   and (.time | epoch) != null and (.hosts | type) == "object";
@@ -28,11 +29,13 @@ def validate_file:
 
 # An observation is what one triage report says about one server, which may be the report's own host or a peer.
 # This function returns the fields that say which host made an observation, and when.
-def stamp: {observer: .host, time, at: (.time | epoch)};
-def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.host].etcd} + stamp;
+def observer_and_time: {observer: .host, time, at: (.time | epoch)};
+# Returns what a triage report says about the host that wrote it.
+def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.host].etcd} + observer_and_time;
+# Returns what a triage report says about each of the other servers.
 def peer_observations:
   . as $report | .hosts | to_entries[] | select(.value.mode == "server" and .key != $report.host)
-  | .value + {state: "seen", host: .key} + ($report | stamp);
+  | .value + {state: "seen", host: .key} + ($report | observer_and_time);
 def latest: sort_by(.at, .etcd == "leader") | last;
 
 # Lists the server hosts in inventory order.
@@ -77,7 +80,7 @@ def loss($best):
 
 # Reports an error if the triage reports come from different clusters, because revisions of different etcd
 # clusters cannot be compared.
-def identity_problems($reports; $hosts):
+def different_cluster_problems($reports; $hosts):
   ([$reports[].cluster] | unique | select(length > 1)
     | "the files come from different clusters (\(comma_list)). Compare the files of one cluster"),
   ([$reports[].certificates.ca // empty] | unique | select(length > 1)
@@ -86,16 +89,17 @@ def identity_problems($reports; $hosts):
     | "the hosts belong to different etcd clusters (\(map("\(.host): \(.clusterId)") | comma_list)), so their "
       + "revisions cannot be compared. One of them may already have been restored");
 
+# Reports an error for a host that has an etcd leader, because no recovery may begin then.
 def leader_problem:
   select(.etcd == "leader")
   | "\(.host) has a leader: either quorum is intact or a recovery has started. Run bash recover.sh --status, "
     + "or run triage.sh again";
 
 # Reports an error if a host's triage report is out of date, or if another report contradicts it.
-def stale_problems($newest):
+def outdated_report_problems($newest):
   . as $host | (.observations | latest) as $latest
   | (select(.state != "seen" and .at != null and .at < $newest - 12 * 3600)
-      | "the evidence from \(.host) is \($newest - .at | duration) older than the newest. Collect it again"),
+      | "the triage report from \(.host) is \($newest - .at | duration) older than the newest. Collect it again"),
     (select(.etcd == "leader" and $latest.etcd != "leader")
       | "\(.host) had a leader at \(.time | format_time), but \($latest.observer) saw none later. Collect its "
         + "evidence again or, if it is down, exclude it with --without \(.host)"),
@@ -108,7 +112,7 @@ def stale_problems($newest):
         else "\($host.host) went back from revision \($highest) to \($host.revision) at \($host.time | format_time). "
           + "Its data was replaced" end);
 
-# Reports a host that is up but whose revision is unknown, because it may be ahead of the best known host.
+# Reports a host that is up, but whose revision is unknown. Such a host may have newer data than $best.
 def unknown_revision_problem($best):
   "or exclude it with --without \(.host)" as $alternative
   | if .state == "stopped" then "\(.host) is stopped and its revision is unknown"
@@ -122,7 +126,7 @@ def unknown_revision_problem($best):
     else empty end;
 
 # Returns remarks about hosts that are missing from the ranking, or that tie for first place.
-def host_notes($hosts; $ranking):
+def ranking_remarks($hosts; $ranking):
   ([$hosts[] | select(.revision == null and (.reachable | not) and (.state | IN("seen", "unknown"))).host]
     | select(length > 0)
     | "unreachable and not compared: \(comma_list). If you can still log in to one, run triage.sh there first"),
@@ -134,7 +138,7 @@ def host_notes($hosts; $ranking):
   ($without | select(length > 0) | "excluded from the comparison: \(comma_list)");
 
 # Returns remarks if the triage reports are old, were made far apart, or come from different inventories.
-def collection_notes($reports):
+def report_age_remarks($reports):
   ([$reports[].time | epoch] | select(length > 0)
     | (max - min | select(. > 1800)
         | "the files were collected \(duration) apart. A host that kept running may have advanced since"),
@@ -148,8 +152,9 @@ def unverified_backup_note($best):
   | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "
     + if .kind == "encrypted" then "--identity KEYFILE there" else "--limit 60 there" end;
 
-# Repeats the problems that triage.sh found on the recommended host. Omits those that any loss of quorum causes.
-def local_notes($reports; $host):
+# Repeats the problems that triage.sh found on the recommended host. Problems with other hosts or with the Control
+# Plane are left out, because they are expected after a loss of quorum.
+def recommended_host_remarks($reports; $host):
   [$reports[] | select(.host == $host)] | max_by(.time) | .findings[]?
   | select(.level == "problem" and (.about | IN("hosts", "controlPlane") | not))
   | "on \($host): \(.what)";
@@ -184,10 +189,10 @@ map(validate_file) as $files
 | [
     ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or omit the file"),
     (select($reports == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
-    identity_problems($reports; $hosts),
+    different_cluster_problems($reports; $hosts),
     # Restoring while any host has an etcd leader causes split brain, so excluded hosts are checked too.
     ([$reports[] | own_observation, peer_observations] | group_by(.host)[] | latest | leader_problem),
-    ($hosts[] | stale_problems($newest)),
+    ($hosts[] | outdated_report_problems($newest)),
     ($hosts[] | select(.revision == null and .host != $sole_host.host) | unknown_revision_problem($ranking[0])),
     (select($reports != [] and $best == null)
       | "no host has readable data or a verified backup. Restore a backup with bash recover.sh --from FILE")
@@ -200,8 +205,8 @@ map(validate_file) as $files
     because: "it has the highest revision of the hosts compared (\([$ranking[] | "\(.host): \(.revision)"] | comma_list))"}
   end
 | .problems = $problems
-| .notes = [host_notes($hosts; $ranking), collection_notes($reports), ($backups[] | unverified_backup_note($best)),
-    local_notes($reports; $best.host)]
+| .notes = [ranking_remarks($hosts; $ranking), report_age_remarks($reports),
+    ($backups[] | unverified_backup_note($best)), recommended_host_remarks($reports; $best.host)]
 | .ranking = [$ranking[] | {host, revision, raftIndex, clusterId, lastWrite, time, source: origin, loss: loss($best)}]
 | .snapshots = [$verified[] | {host, path, revision, written, loss: loss($best)}]
 | .lines = [format_lines($reports)]

@@ -25,6 +25,6 @@ print_recovery_command() {
   if is_one_of "${host}" "${RECOVERY_HOSTS[@]}"; then
     echo "Next: on ${host}, in its copy of this bundle, run: bash recover.sh${backup:+ --from ${backup@Q}}"
   else
-    echo "Next: this bundle has no plan for ${host}. On a workstation, run plan choose with the same files and the inventory."
+    echo "Next: this bundle has no scripts to recover on ${host}. On a workstation, run plan choose with the same files and the inventory."
   fi
 }

@@ -1,11 +1,14 @@
-# Turns the output of the probes into facts for the report (format evidence/1). A value that no probe reported is null.
+# Turns the output of the probes into facts for the triage report (format evidence/1). A probe is a command with
+# which triage.sh collects one kind of fact. A value that no probe reported is null.
 # Input: "PROBE:LINE" lines. The functions below take an object with the lines of each probe.
 
+# Reads all input lines into an object that maps the name of each probe to its lines of output.
 def read_probes:
   reduce (inputs | rtrimstr("\r") | capture("^(?<probe>[^:]+):(?<text>.*)")) as $line ({}; .[$line.probe] += [$line.text]);
 def parse_value: . as $text | [fromjson?] | if length == 0 then $text else .[0] end;
 # Returns each "KEY VALUE" line of a probe's output as {key, value}.
 def pairs($probe): .[$probe][]? | capture("^(?<key>[\\w.-]+) (?<value>.+)") | .value |= parse_value;
+# Returns a probe's "KEY VALUE" lines as one object.
 def fields($probe): [pairs($probe)] | from_entries;
 # Returns the JSON responses in a probe's output.
 def bodies($probe): .[$probe][]? | select(test("^[\\[{]")) | parse_value;
@@ -16,6 +19,7 @@ def timed_out($probe): exit_status($probe) | IN(null, 28, 124);
 # Removes an object's null fields.
 def known: with_entries(select(.value != null));
 
+# Returns the state of a host's API port, and the HTTP status of its API (or "timeout" or "failed").
 def api_state($probe):
   fields($probe) as $result
   | {apiPort: $result.port, api: (
@@ -24,6 +28,7 @@ def api_state($probe):
       elif timed_out($probe) then "timeout"
       else "failed" end)};
 
+# Returns the difference in seconds between this clock and the Date header of another host's response.
 def clock_skew($probe):
   [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
     - (fields($probe).received | numbers) | fabs][0];
@@ -58,8 +63,8 @@ def member_state($row; $api):
       voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
     };
 
-# Classifies the members that respond only on their peer port. Such a member has either restarted without a
-# leader or is stalled. It counts as leaderless only if too few members respond to elect a leader.
+# Classifies the etcd members that respond only on their peer port. Such a member has either restarted without a
+# leader, or is stalled. It counts as leaderless only if the responding members are too few for an election.
 def classify_peer_only_members:
   ([.[] | select(.etcd | IN(null, "silent", "closed") | not).id] | unique) as $responding
   | map(if .etcd != "peer-only" then .
@@ -76,6 +81,7 @@ def read_hosts:
   | map(sort_by($rank[.etcd // "none"], .apiPort != "open")[0] + {addresses: map(del(.row, .id, .mode, .service, .voters, .members))})
   | sort_by(.row);
 
+# Describes this host's etcd data. Its `state` says whether and how the revision could be read.
 def read_local_data($own):
   fields("data") as $files
   | if $own.mode == "client" then {state: "client"}
@@ -96,7 +102,8 @@ def read_backups:
 def read_certificates:
   fields("certificates") | {ca: .fingerprint, until: ({ca, "etcd-user", "etcd-server"} | known | map_values(todate))};
 
-def read_checks:
+# Returns the result of each check of triage.sh. `claim` is what the check verifies, such as "X is intact".
+def read_check_results:
   [(keys[] | select(endswith(".claim")) | rtrimstr(".claim")) as $name
     | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
        error: .[$name + ".error"][0], fix: .[$name + ".fix"][0]}];
@@ -106,7 +113,7 @@ def read_checks:
 def read_crashes:
   [keys[] as $name | {$name, error: first_match($name; "(triage[.]sh: line [0-9]+: .*)")} | select(.error)];
 
-# Lists the etcd ports in the inventory that differ from the ports in any server's etcd member list.
+# Lists the inventory's etcd ports that are wrong, according to the member list of any server.
 def read_port_conflicts($hosts):
   def port: sub(".*:"; "");
   [(.endpoints[] | split(" ")) as [$id, $mode, $_, $_, $_, $client_url, $peer_url]
@@ -120,7 +127,7 @@ def read_facts:
   read_hosts as $hosts | ($hosts[] | select(.id == $host)) as $own
   | {
       $hosts, $own, data: read_local_data($own), snapshots: read_backups, certificates: read_certificates,
-      checks: read_checks, crashes: read_crashes,
+      checks: read_check_results, crashes: read_crashes,
       service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
       tools: (fields("tools") | map_values({state: .})), tools_status: exit_status("tools"),
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),

@@ -1,5 +1,6 @@
 # Turns the facts into findings for the operator, and assembles the report (format evidence/1).
 
+# Builds one line of the triage report: its severity, its topic and its text.
 def finding($level; $about; $what): {$level, $about, $what};
 def host_label: "\(.id) (\(if .id == $host then "this host" else .address end))";
 
@@ -45,6 +46,7 @@ def clock_finding:
   | finding("problem"; "clocks"; "the clocks of \($host) and \(.id) differ by \(.clockGap) s")
     + {expected: "at most 30 s", found: "\(.clockGap) s", remedy: "synchronize them, for example with chronyc makestep"};
 
+# Reports any voting members of etcd that the inventory does not list.
 def membership_finding:
   select(unknown_voters != [])
   | finding("problem"; "hosts"; "voting members missing from the inventory: \(unknown_voters | join(", "))")
@@ -101,6 +103,7 @@ def tool_findings:
   (.tools_status | select(. != 0) | finding("unknown"; "tools";
     "could not check the tools" + if . == null then " within \($local_limit) s" else ": status \(.)" end));
 
+# Reports a recovery that is unfinished on this host.
 def recovery_finding:
   select(.state | IN("returned", "closed", "undone") | not)
   | finding("note"; "recoveries"; "recovery \(.folder) is unfinished on this host") + {remedy: "bash recover.sh --status"};
@@ -120,7 +123,7 @@ def check_finding:
 
 def crash_finding:
   finding("unknown"; .name | split(".")[0]; "the \(.name) check crashed: \(.error)")
-  + {remedy: "this says nothing about the cluster. Report it as a bug in plan"};
+  + {remedy: "the crash says nothing about the cluster. Report it as a bug in plan"};
 
 # Omits the backup checks that never started. Backups are verified one at a time, so if several checks have
 # timed out, only the first of them was really running.

@@ -9,6 +9,7 @@ load_local_host() {
   load_credentials "${DATA_DIR}" || true # most probes need only the certificates
 }
 
+# Starts the background checks that read this host's data directory, and so need root.
 start_data_probes() {
   start_probe recoveries collect_recoveries
   if [[ "${MODE}" == 'client' ]]; then return; fi
@@ -20,6 +21,7 @@ start_data_probes() {
   start_backup_checks
 }
 
+# Prints whether this host's Control Plane is running. The argument `field` is the key for that in the JSON report.
 collect_service_state() {
   local field="$1"
   local state

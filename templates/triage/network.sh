@@ -16,8 +16,8 @@ start_network_probes() {
 }
 
 # Prints the state of the port, and ends the probe unless the port is open. A closed port proves that the machine is up.
-# The probe may be killed while it waits, so a fallback state is printed first, and the real state later overrides it.
-# The fallback is `unreachable`. For a host name it is `null` (unknown), because the delay might come from DNS.
+# The probe may be killed while it waits. So it first prints `unreachable`, which the real state later overrides. For a
+# host name it first prints `null` (unknown) instead, because the delay might come from DNS.
 require_open_port() {
   local url="$1" authority="${1#*://}"
   local port
@@ -37,6 +37,7 @@ collect_api_status() {
   api_request "${LIMIT}" -o /dev/null -w 'http %{http_code}\n' "${url}/v1/hosts"
 }
 
+# Prints an etcd member's health, its member list, and the local time, for comparing the two hosts' clocks.
 collect_health() {
   local url="$1"
   require_open_port "${url}"
@@ -51,6 +52,7 @@ collect_metrics() {
   etcd_http_request "${LIMIT}" "${url}/metrics" | filter_metrics
 }
 
+# Reads etcd's Prometheus metrics from stdin, and prints those that the triage report uses as "KEY VALUE" lines.
 filter_metrics() {
   sed -n -e 's/^etcd_server_has_leader /hasLeader /p' \
     -e 's/^etcd_debugging_mvcc_current_revision /revision /p' \
@@ -61,6 +63,7 @@ filter_metrics() {
     -e 's/^etcd_server_id{server_id=\("[0-9a-f]*"\)}.*/memberId \1/p'
 }
 
+# Asks an etcd member's peer port for the member list, and if necessary for the revision.
 collect_membership() {
   local url="$1" metrics_file="$2"
   require_open_port "${url}"

@@ -84,7 +84,7 @@ has_expired() {
 }
 
 # Prints each Swarm service with its number of running and desired tasks.
-collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
+collect_swarm_service_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
 
 has_start_guard_drop_in() {
   local unit="$1"

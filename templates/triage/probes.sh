@@ -1,6 +1,5 @@
 # Runs the probes of triage.sh in parallel. A probe is a command that collects one kind of fact. Each network request
-# has a short time limit of its own. The overall time limit can be generous, because it only ends local checks that
-# hang.
+# has a short time limit of its own. The overall time limit only has to stop a hung local check, so it can be generous.
 
 # Runs a command in the background. Its output goes to probes/NAME, and its exit status to NAME.status. A probe that
 # times out has no status, but what it printed until then still counts.
@@ -14,8 +13,8 @@ start_probe() {
   AWAITED_PROBES+=("$!")
 }
 
-# Marks the most recently started probe as optional. After LIMIT seconds, triage.sh stops waiting for optional probes,
-# and ends them as soon as the required probes have finished.
+# Marks the most recently started probe (background check) as optional. An optional probe gets LIMIT seconds, and after
+# that runs only as long as a required probe is still running.
 make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
 # Runs a check in the background, for one line of the triage report. If the check succeeds, that line is the argument
@@ -26,6 +25,7 @@ start_check() {
   ERROR_FILE="${SCRATCH}/probes/${name}.error" FIX_FILE="${SCRATCH}/probes/${name}.fix" start_probe "${name}" "${@:3}"
 }
 
+# Waits up to the given number of seconds for the background checks, and then kills those that are still running.
 wait_for_probes() {
   local seconds="$1"
   local started="${SECONDS}" running
@@ -46,8 +46,8 @@ has_required_probe_running() {
   return 1
 }
 
-# Kills all descendants of a process. Each process is suspended before its children are killed. Otherwise it could
-# report the death of a child as the result of a probe.
+# Kills all descendants of a process. Each process is suspended before its children are killed. Otherwise the process
+# could notice that its child was killed, and report that as a failed check.
 kill_descendants() {
   local parent="$1"
   local child children=''

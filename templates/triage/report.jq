@@ -7,6 +7,7 @@ def warn_of_begun_recovery:
   .host as $host | [.hosts | to_entries[] | select(.key != $host and .value.etcd == "closed" and .value.api != "409").key]
   | select(. != []) | "First, a recovery may have begun on \(join(", ")). There, run: bash recover.sh --status";
 
+# Tells the operator which command to run next, now that quorum is lost.
 def next_command:
   .host as $host
   | if .data.state == "client" or any(.hosts | del(.[$host])[]; .etcd | IN(null, "silent") | not) then

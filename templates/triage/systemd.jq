@@ -1,4 +1,4 @@
-# The name of the probe whose output describes the orchestrator.
+# triage.sh saves the output of each check under a name. This is the name for the check of the orchestrator.
 def orchestrator_probe: "systemd";
 
 # Leaves the finding unchanged, because systemd has no quorum of its own to lose.

@@ -32,8 +32,9 @@ def may_run_on_other_ports:
   and (.service_state == "running" or .is_misconfigured or .data.inUse != false
     or (.service_state == null and .data.state == "absent"));
 
-# Lists the servers that have an etcd leader. Each gets `outsiders`: the listed servers of another cluster.
-# A server needs a known cluster ID, because a former server that is now a client host also has a working API.
+# Lists the servers that have an etcd leader. For each, `outsiders` names those in another cluster.
+# A host counts only if its etcd cluster ID is known. A working API is not enough, because a former server may now
+# be a client host.
 # A member list is ignored if a member has no name. That member is just joining, and could be any server.
 def serving_members:
   [.hosts[] | select(.etcd == "leader" and .clusterId)
@@ -82,6 +83,7 @@ def describe_leaderless_cluster($quorum):
     ["unclear", "Quorum state unknown. " + if $has_certificates then "Run triage.sh again in 15 s, with --limit 10."
       else "This host has no etcd certificates: run triage.sh on a server that is up." end] end;
 
+# Returns whether quorum is intact or lost, with a sentence for the operator.
 def verdict:
   (server_states | assess_quorum) as $quorum
   | (if $quorum.verdict == "kept" then describe_cluster_that_has_leader
