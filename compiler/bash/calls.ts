@@ -9,7 +9,10 @@ interface Call {
   readonly offset: number;
 }
 
-/** Maps each function's name to its commands, including conditional ones. Top-level commands have the key ''. */
+/**
+ * Maps each function's name to its commands, including conditional commands. Commands outside any function are listed
+ * under the empty name.
+ */
 export type Calls = ReadonlyMap<string, readonly Call[]>;
 
 /** Parses a bash script, and returns the commands that each of its functions contains. */

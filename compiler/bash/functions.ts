@@ -4,7 +4,10 @@ import { flatten, type Outline, once, parseOutline } from './syntax.ts';
 
 /** The functions and variables that a piece of bash may use. */
 export interface References {
-  /** The unquoted words, any of which may name a function, and the names of the `SQL_` variables that are used. */
+  /**
+   * The unquoted words in the code, each of which may be a call of a function. Also has the `SQL_` variables that the
+   * code reads.
+   */
   readonly words: ReadonlySet<string>;
   /** The names of the upper-case variables that are used. */
   readonly variables: ReadonlySet<string>;
@@ -93,7 +96,10 @@ function collectReferences(outline: readonly Outline[], code: string): Reference
   };
 }
 
-/** Returns the library functions that `words` names, and every function that they call, in the library's order. */
+/**
+ * Returns the library functions that are named in the argument `words`, and all functions that they call. The result is
+ * in the library's order.
+ */
 export function selectFunctions(
   library: readonly BashFunction[],
   words: Iterable<string>,

@@ -66,7 +66,8 @@ export const parseOutline = memoizeLast((source): readonly Outline[] => {
   };
 
   /**
-   * Converts a node of the parser's tree, and adds it to `siblings`. Irrelevant nodes are replaced by their children.
+   * Converts a node of the parser's tree, and adds the result to `siblings`. If the simplified tree does not need this
+   * kind of node, only the node's children are added.
    */
   const convert = (node: SyntaxNode, siblings: Outline[]): void => {
     const { pos: start, end } = node;

@@ -12,7 +12,7 @@ import {
   manifestName,
 } from './manifest.ts';
 import { findModeProblems, modeAdvice } from './modes.ts';
-import { getMode, isDirectory, isFile, listEntries } from './tree.ts';
+import { getFileMode, isDirectory, isFile, listEntries } from './tree.ts';
 
 /** A callback for each file that differs. `found` is null for a missing file, and `expected` for an extra file. */
 export type OnDifference = (path: string, found: Buffer | null, expected: Buffer | null) => void;
@@ -41,7 +41,7 @@ export function compareBundle(
     const path = join(place, file.path);
     const found = isFile(path) ? readFileSync(path) : null;
     const wanted = getFileBytes(file);
-    if (found !== null) modes.set(file.path, getMode(path));
+    if (found !== null) modes.set(file.path, getFileMode(path));
     if (found?.equals(wanted)) continue;
     onDifference(file.path, found, wanted);
     layout &&= found !== null && differsOnlyInFormatting(file.path, wanted.toString(), found);
@@ -66,7 +66,10 @@ export function compareBundle(
   ];
 }
 
-/** Whether this file differs only because the inventory has been reformatted. */
+/**
+ * Whether a file of the bundle differs only because the inventory has been reformatted. That affects inventory.json and
+ * its checksums.
+ */
 function differsOnlyInFormatting(path: string, text: string, found: Buffer): boolean {
   if (path === manifestName || path === lockName) {
     const others = (sums: string) =>

@@ -1,5 +1,5 @@
-// Writes a bundle to a temporary directory, lints it, and moves it into place. Can instead compare it with an existing
-// bundle.
+// Writes a bundle to a temporary directory, lints it, and moves it into place. With `plan compile --check`, nothing is
+// written, and the compiled files are compared with an existing bundle.
 
 import { resolve } from 'node:path';
 import type { CheckResult, Checks } from '../check/check.ts';
@@ -45,7 +45,10 @@ export interface DeliveredBundle {
   readonly lint: Linter;
 }
 
-/** Writes or compares the bundle, and turns file system errors into diagnostics. */
+/**
+ * Writes the compiled files to the destination directory. With `compareOnly`, only compares them with that directory.
+ * File system errors are returned as diagnostics, not thrown.
+ */
 export async function deliverBundle(
   files: Contents,
   destination: Destination,
@@ -56,7 +59,7 @@ export async function deliverBundle(
   checks.progress('Writing the bundle');
   try {
     return destination.compareOnly
-      ? await compareWithExisting(files, destination)
+      ? await compareWithExistingBundle(files, destination)
       : await writeBundle(files, destination.directory, checks);
   } catch (error) {
     if (!isSystemError(error)) throw error;
@@ -64,13 +67,13 @@ export async function deliverBundle(
   }
 }
 
-/** Reports a --shellcheck option that names no usable program, before anything is written. */
+/** Returns an error if the program given with --shellcheck is unusable. This runs before anything is written. */
 async function checkLintOptions(checks: Checks): Promise<Diagnostic | null> {
   if (!checks.enabled || checks.shellcheck === null) return null;
   return (await import('../check/check.ts')).checkShellcheckOption(checks.shellcheck);
 }
 
-async function compareWithExisting(
+async function compareWithExistingBundle(
   files: Contents,
   { directory, diff }: Destination,
 ): Promise<Delivery> {
@@ -94,7 +97,8 @@ async function compareWithExisting(
 }
 
 /**
- * Reports that another release of plan compiled the bundle. That is more useful than reporting that every file differs.
+ * Returns an error if another release of plan compiled the bundle. That error is more useful than a report that every
+ * file differs.
  */
 function checkCompiledByThisRelease(directory: string): Diagnostic | null {
   const plan = findPlan(directory)?.plan;
@@ -154,8 +158,8 @@ async function lintStagedScripts(
 }
 
 /**
- * Wraps `files` in an iterator that counts them as they are read. Skips the paths in `elsewhere`, which one host's
- * archive leaves out.
+ * Wraps `files` in an iterator that counts them as they are read. Skips the paths in the argument `elsewhere`: the
+ * files that only other hosts' archives contain.
  */
 function countFiles(
   files: Contents,

@@ -51,8 +51,8 @@ export function inferCompileOptions(directory: string) {
 }
 
 /**
- * If the directory was unpacked from one host's archive, returns the files that the archive leaves out on purpose. Each
- * file is mapped to a host that does get it.
+ * A host's archive leaves out the other hosts' files. If the directory was unpacked from such an archive, this maps
+ * each omitted file to a host whose archive has it.
  */
 export function findOmittedScripts(directory: string): ScriptHosts {
   if (!isBundle(directory)) return new Map();
@@ -62,8 +62,8 @@ export function findOmittedScripts(directory: string): ScriptHosts {
 }
 
 /**
- * Returns the directory of the bundle that contains `path`, or null. A new file in a bundle would make it fail
- * verification.
+ * Returns the directory of the bundle that contains `path`, or null. Callers refuse to write there, because an extra
+ * file would make that bundle fail verification.
  */
 export function findEnclosingBundle(path: string): string | null {
   try {

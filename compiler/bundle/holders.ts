@@ -11,28 +11,28 @@ export type Holder =
   /** Only the complete archive contains the file. */
   | { readonly kind: 'reviewer' }
   /**
-   * A `script` goes only to its host. A `document` goes to every server, and exists only in bundles of earlier
-   * releases.
+   * A file of kind `script` goes only into the archive of its host. A file of kind `document` goes to every server, and
+   * exists only in bundles of earlier releases.
    */
   | { readonly kind: 'script' | 'document'; readonly host: string };
 
 /**
- * Maps each file to the archives that contain it. A host's archive has everything except the folders of other hosts and
- * AUDIT.html. That page only repeats the scripts' code.
+ * Maps each file to the archives that contain it. A host's archive has everything except AUDIT.html and the folders of
+ * other hosts. AUDIT.html is left out because it only repeats the scripts' code.
  */
 export function mapFilesToArchives(paths: readonly string[]): ReadonlyMap<string, Holder> {
-  const getHolder = (path: string): Holder => {
+  const getArchivesForFile = (path: string): Holder => {
     const host = getScriptHost(path);
     if (host !== undefined) return { kind: 'script', host };
     return { kind: path === 'AUDIT.html' ? 'reviewer' : 'everyone' };
   };
-  return new Map(paths.map((path) => [path, getHolder(path)]));
+  return new Map(paths.map((path) => [path, getArchivesForFile(path)]));
 }
 
 /**
- * Finds the files that one host's archive leaves out on purpose, and maps each to a host that does get it. A host
- * counts as left out if all of its scripts are missing while another host's scripts are present. Any other missing file
- * is an error.
+ * Finds the files that are missing on purpose, because the bundle comes from one host's archive. Maps each such file to
+ * a host whose archive has it. A host's scripts are missing on purpose only if all of them are missing, while another
+ * host's scripts are present.
  */
 export function findOmittedFiles(
   holders: ReadonlyMap<string, Holder>,

@@ -16,8 +16,8 @@ export interface StagingArea {
 }
 
 /**
- * Creates the hidden directory in which the output for `target` is prepared. It goes into the nearest existing ancestor
- * of `target`, so that a failed run leaves no empty directories behind.
+ * Creates the hidden directory in which the output for `target` is prepared. The directory is created in the nearest
+ * existing ancestor of `target`, so that a failed run leaves no empty directories behind.
  */
 export function openStagingArea(target: string): StagingArea {
   let parent = dirname(target);

@@ -46,6 +46,6 @@ export function isDirectory(path: string): boolean {
   return tryLstat(path)?.isDirectory() === true;
 }
 
-export function getMode(path: string): number {
+export function getFileMode(path: string): number {
   return lstatSync(path).mode & 0o7777;
 }

@@ -100,7 +100,7 @@ export function publishBundle(fresh: string, target: string): Published {
   if (exists(target) && haveSameFiles(fresh, target)) return { state: 'unchanged', replaced: null };
   mkdirSync(dirname(target), { recursive: true });
   const isReplaced = exists(target) && readdirSync(target).length > 0;
-  const kept = isReplaced ? findUnusedReplacedName(target) : null;
+  const kept = isReplaced ? chooseNameForOldBundle(target) : null;
   if (kept !== null) renameSync(target, kept);
   try {
     renameSync(fresh, target);
@@ -113,7 +113,7 @@ export function publishBundle(fresh: string, target: string): Published {
   return { state: 'written', replaced: { manifest, keptAs: basename(kept) } };
 }
 
-function findUnusedReplacedName(target: string): string {
+function chooseNameForOldBundle(target: string): string {
   let number = 1;
   while (exists(`${target}.replaced-${number}`)) number += 1;
   return `${target}.replaced-${number}`;

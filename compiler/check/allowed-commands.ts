@@ -1,8 +1,11 @@
 // Lists the commands that the read-only script check.sh may run. Any other command counts as a change to the host.
 
-/** Stands for a value that is known only at run time. */
+/** A placeholder for a value that is known only at run time. */
 export const unknown = '?';
-/** Stands for a script's scratch directory, which is in memory. */
+/**
+ * A placeholder for the path of a script's scratch directory. That directory is in memory, so writing there does not
+ * count as a change to the host.
+ */
 export const scratch = '<scratch>';
 
 /** Commands that are harmless with any arguments. They only print, or affect only the shell and its own processes. */
@@ -57,7 +60,7 @@ const harmlessUses = [
 ];
 
 /** Whether a command, given as its words, is known to leave the host unchanged. */
-export function isHarmless(words: readonly string[]): boolean {
+export function isHarmlessCommand(words: readonly string[]): boolean {
   const command = words.join(' ');
   return harmlessCommands.has(words[0] ?? '') || harmlessUses.some((use) => use.test(command));
 }

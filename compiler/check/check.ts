@@ -15,7 +15,8 @@ export interface Checks {
   readonly required: boolean;
   readonly progress: (doing: string) => void;
   /**
-   * Prints a line that stays in the output. In contrast, `progress` overwrites its line, and prints only on a terminal.
+   * Prints a permanent line of output. The callback `progress` differs: it overwrites its previous line, and prints
+   * only on a terminal.
    */
   readonly announce?: (line: string) => void;
 }
@@ -27,8 +28,8 @@ export interface CheckResult {
 }
 
 /**
- * Checks the scripts at these paths. If several scripts differ only in IDs, addresses and paths, only the first is
- * checked.
+ * Runs `bash -n` and ShellCheck on the scripts, and verifies that check.sh is read-only. If several scripts differ only
+ * in IDs, addresses and paths, only the first is checked.
  */
 export async function checkScripts(
   directory: string,

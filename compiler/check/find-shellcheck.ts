@@ -45,11 +45,11 @@ export async function findShellcheck(
 ): Promise<Result<{ tool: Tool }, Reason>> {
   if (given !== null) {
     const resolved = await resolveShellcheck(given);
-    return resolved.ok ? probeVersion(resolved.candidate) : resolved;
+    return resolved.ok ? probeShellcheckVersion(resolved.candidate) : resolved;
   }
   const reasons: string[] = [];
   for (const candidate of await listInstalledShellchecks()) {
-    const probed = await probeVersion(candidate);
+    const probed = await probeShellcheckVersion(candidate);
     if (probed.ok) return probed;
     reasons.push(probed.reason);
   }
@@ -61,7 +61,7 @@ export async function findShellcheck(
 
 /**
  * Lets the npm package download ShellCheck. Behind a firewall the download hangs, so it is limited to 5 seconds and one
- * attempt a day. With `isRequired`, it is always tried, for up to a minute.
+ * attempt a day. With `isRequired`, the download is always tried, and may take a minute.
  */
 async function downloadShellcheck({
   isRequired = false,
@@ -75,7 +75,7 @@ async function downloadShellcheck({
   announce?.('ShellCheck is not installed; downloading it from github.com (--no-lint skips this)');
   const args = [join(folder, 'shellcheck.js'), '--version'];
   await runProcess(process.execPath, args, { cwd: folder, timeoutMs: isRequired ? 60_000 : 5_000 });
-  const probed = await probeVersion(getNpmShellcheck(folder));
+  const probed = await probeShellcheckVersion(getNpmShellcheck(folder));
   if (probed.ok) return probed.tool;
   try {
     rmSync(failed, { force: true });
@@ -138,7 +138,9 @@ function findNpmBinDirectory(): string | null {
 }
 
 /** Runs a ShellCheck program with --version. Fails if the program does not start, or is too old. */
-async function probeVersion(candidate: Candidate): Promise<Result<{ tool: Tool }, Reason>> {
+async function probeShellcheckVersion(
+  candidate: Candidate,
+): Promise<Result<{ tool: Tool }, Reason>> {
   const { from, command } = candidate;
   const output = await runProcess(command, ['--version'], {
     cwd: dirname(command),

@@ -3,12 +3,15 @@
 
 import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
-import { isHarmless, scratch, unknown } from './allowed-commands.ts';
+import { isHarmlessCommand, scratch, unknown } from './allowed-commands.ts';
 
 type Words = readonly string[];
 type Variables = ReadonlyMap<string, Words>;
 
-/** The variables that begin_run sets when a script starts. No other function may assign them. */
+/**
+ * The variables that the bash function begin_run sets when a script starts. No other function may assign them, because
+ * this analysis assumes that they point into the scratch directory.
+ */
 const runtimeVariables: Variables = new Map<string, Words>([
   ...['SCRATCH', 'SHARED_SCRATCH', 'PLAN_SCRATCH'].map((name) => [name, [scratch]] as const),
   ...['LOG_FILE', 'ERROR_FILE', 'FIX_FILE', 'CHANGE_COUNT_FILE'].map(
@@ -27,7 +30,7 @@ export function findPossibleChanges(script: string): readonly string[] {
   const changes = new Set<string>();
   const [calls, called] = [new Set<string>(), new Set<string>()];
 
-  function visit(caller: string, nodes: readonly Outline[], parameters: Words): void {
+  function checkSyntaxNodes(caller: string, nodes: readonly Outline[], parameters: Words): void {
     const variables = inferVariableValues(nodes, parameters);
     for (const node of nodes) {
       if (node.kind === 'output') {
@@ -53,35 +56,35 @@ export function findPossibleChanges(script: string): readonly string[] {
     // clean_up calls the exit hooks through a variable, so their names are unknown here. Skipping that call is safe,
     // because every function of the script is checked in the end.
     if (name === undefined || (caller === 'clean_up' && name === unknown)) return;
-    if (functions.has(name)) followCall(name, rest);
+    if (functions.has(name)) checkCalledFunction(name, rest);
     else if (name === 'trap') checkTrapAction(caller, rest[0] ?? '');
-    else if (name === 'command') checkProgram(caller, rest);
-    else if (name === 'timeout' && rest[0] === '-k') checkProgram(caller, rest.slice(3));
-    else checkProgram(caller, words);
+    else if (name === 'command') recordUnlessHarmless(caller, rest);
+    else if (name === 'timeout' && rest[0] === '-k') recordUnlessHarmless(caller, rest.slice(3));
+    else recordUnlessHarmless(caller, words);
   }
 
   function checkTrapAction(caller: string, action: string): void {
-    if (action !== '-') visit(caller, flatten(parseOutline(action)), []);
+    if (action !== '-') checkSyntaxNodes(caller, flatten(parseOutline(action)), []);
   }
 
-  function checkProgram(caller: string, words: Words): void {
-    if (!isHarmless(words)) changes.add(`${caller}: ${words.join(' ')}`);
+  function recordUnlessHarmless(caller: string, words: Words): void {
+    if (!isHarmlessCommand(words)) changes.add(`${caller}: ${words.join(' ')}`);
   }
 
-  function followCall(name: string, words: Words): void {
-    // Treat an argument with whitespace, which is usually a message, as unknown. Otherwise a function would be analyzed
-    // again for every message that it receives.
+  function checkCalledFunction(name: string, words: Words): void {
+    // An argument that contains whitespace is usually a message, so treat its value as unknown. Otherwise a function
+    // would be analyzed again for every message that it receives.
     const parameters = words.map((word) => (/\s/u.test(word) ? unknown : word));
     const key = [name, ...parameters].join(' ');
     if (calls.has(key)) return;
     calls.add(key);
     called.add(name);
-    visit(name, functions.get(name) ?? [], parameters);
+    checkSyntaxNodes(name, functions.get(name) ?? [], parameters);
   }
 
-  visit('script', flatten(outline.filter(({ kind }) => kind !== 'function')), [unknown]);
+  checkSyntaxNodes('script', flatten(outline.filter(({ kind }) => kind !== 'function')), [unknown]);
   // Also check the functions that nothing calls by name, because a trap or an exit hook can run them.
-  for (const name of functions.keys()) if (!called.has(name)) followCall(name, [unknown]);
+  for (const name of functions.keys()) if (!called.has(name)) checkCalledFunction(name, [unknown]);
   return [...changes];
 }
 

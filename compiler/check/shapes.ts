@@ -23,7 +23,7 @@ export function readDistinctScripts(
     const marker = bytes.indexOf('# ---- functions');
     const end = marker < 0 ? bytes.length : marker;
     const generated = bytes.toString('utf8', 0, end);
-    const shape = getShape(generated.replace(arrayConstant, getArrayShape));
+    const shape = maskOrdinaryValues(generated.replace(arrayConstant, maskArrayValues));
     const sharedCode = bytes.subarray(end);
     const known = sharedCodeByShape.get(shape) ?? [];
     if (known.some((code) => code.equals(sharedCode))) return [];
@@ -39,7 +39,7 @@ const token = /\\.|(?<!\S)#.*|'[^']*'|"(?:[^"\\]|\\.)*"|[\w./$-]+/gu;
  * Replaces ordinary IDs, addresses and paths with placeholders, so that similar scripts compare equal. Characters that
  * are special to bash or ShellCheck are kept, so a script with an unusual value is linted separately.
  */
-function getShape(text: string): string {
+function maskOrdinaryValues(text: string): string {
   return text.replace(token, (word) => {
     if (word.startsWith('#')) return /^#(?:!| *shellcheck)/u.test(word) ? word : '#';
     if (word.startsWith("'")) return word.replace(/[\w .,:/@=-]+/gu, 'x');
@@ -49,21 +49,27 @@ function getShape(text: string): string {
 }
 
 /**
- * Like getShape, but also drops an array's repeated lines, because its length does not affect what ShellCheck finds.
+ * Replaces the IDs, addresses and paths in a bash array with placeholders, and drops repeated lines. The length of an
+ * array does not affect what ShellCheck finds.
  */
-const getArrayShape = memoize((array) => [...new Set(getShape(array).split('\n'))].join('\n'));
+const maskArrayValues = memoize((array) =>
+  [...new Set(maskOrdinaryValues(array).split('\n'))].join('\n'),
+);
 
-/** The ShellCheck rules for unused, unassigned and unreachable code. They raise false alarms on a partial script. */
+/**
+ * The ShellCheck rules for unused, unassigned and unreachable code. They are turned off for a script whose shared
+ * functions have been removed, because they would raise false alarms.
+ */
 const wholeScriptChecks = 'SC2034,SC2153,SC2154,SC2164,SC2317,SC2329';
 
 /**
- * Cuts the shared functions off a script before it is linted. They are the same in every bundle, and the test suite
- * lints them.
+ * Removes the shared functions from a script before it is linted. Those functions are the same in every bundle, and the
+ * test suite already lints them.
  */
 export function dropSharedFunctions({ path, text }: ScriptText): ScriptText {
   const generated = getTextBeforeSharedFunctions(text);
   if (generated === text) return { path, text };
-  // Both replacements preserve line numbers.
+  // Both replacements preserve line numbers, so that ShellCheck's findings point to the right lines of the real script.
   return {
     path,
     text: generated
@@ -75,6 +81,6 @@ export function dropSharedFunctions({ path, text }: ScriptText): ScriptText {
 /** Empties each line of a bash array that differs from the previous line only in IDs, addresses and paths. */
 function blankSimilarLines(array: string): string {
   const lines = array.split('\n');
-  const shapes = lines.map(getShape);
+  const shapes = lines.map(maskOrdinaryValues);
   return lines.map((line, index) => (shapes[index] === shapes[index - 1] ? '' : line)).join('\n');
 }

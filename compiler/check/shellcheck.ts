@@ -25,7 +25,9 @@ export interface LintResult {
 }
 
 export interface LintOptions extends DownloadOptions {
-  /** The value of --shellcheck. If null, the PATH is tried, then the npm wrapper. */
+  /**
+   * The value of --shellcheck. If null, ShellCheck is looked up on the PATH, and then in the npm package shellcheck.
+   */
   readonly given: string | null;
   /** Also lint the shared functions. They do not depend on the inventory, so only tests set this. */
   readonly complete?: boolean;
@@ -173,7 +175,7 @@ async function runShellcheck(
  * Parses the findings in ShellCheck's JSON output, which calls them comments. Returns null if the output is invalid.
  */
 function parseShellcheckOutput(stdout: string): z.output<typeof outputSchema>['comments'] | null {
-  // The npm wrapper may print lines of its own first.
+  // Skip to the start of the JSON, because npm's wrapper for ShellCheck may print lines of its own first.
   const start = stdout.indexOf('{"comments"');
   if (start < 0) return null;
   try {

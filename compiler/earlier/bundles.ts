@@ -12,8 +12,8 @@ type ScriptHosts = ReadonlyMap<string, string>;
 type Plans = ReadonlyMap<string, unknown>;
 
 /**
- * Returns the paths that name a plan.json, sorted by host. Bundles of earlier releases have one in each recovery host's
- * folder, and current bundles have one at the top.
+ * Selects the plan.json files from a list of paths, sorted by host. Bundles of earlier releases have a plan.json in
+ * each recovery host's folder. Current bundles have only one, at the top.
  */
 export function listPlanJsonPaths(paths: Iterable<string>): readonly string[] {
   return [...paths].filter((path) => /^(?:[^/]+\/)?plan\.json$/u.test(path)).sort(compareIds);
@@ -35,8 +35,8 @@ export function mapOldReleaseScriptsToHosts(plans: Plans): ScriptHosts {
 }
 
 /**
- * Matches the files in a recovery host's folder that only servers get: the documents, review.sh and the monitoring
- * files.
+ * Earlier releases wrote a folder for each possible recovery host. This matches the files there that go only to
+ * servers: the documents, review.sh and the monitoring files.
  */
 const planDocument =
   /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
@@ -46,9 +46,10 @@ const planDocument =
  * the same rule.
  */
 export function mapOldReleaseFilesToArchives(paths: readonly string[], scripts: ScriptHosts) {
-  // Releases without REVIEW.html expect every document on every host.
+  // A bundle without REVIEW.html is from a release that expects every document on every host, so nothing but scripts
+  // may be left out.
   const isDivided = paths.includes('REVIEW.html');
-  const getHolder = (path: string) => {
+  const getArchivesForFile = (path: string) => {
     const host = scripts.get(path);
     if (host !== undefined) return { kind: 'script', host } as const;
     if (isDivided && path.endsWith('REVIEW.html')) return { kind: 'reviewer' } as const;
@@ -57,7 +58,7 @@ export function mapOldReleaseFilesToArchives(paths: readonly string[], scripts: 
       ? ({ kind: 'everyone' } as const)
       : ({ kind: 'document', host: recoveryHost } as const);
   };
-  return new Map(paths.map((path) => [path, getHolder(path)]));
+  return new Map(paths.map((path) => [path, getArchivesForFile(path)]));
 }
 
 /**

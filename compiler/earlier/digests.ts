@@ -32,9 +32,9 @@ interface Parts {
 }
 
 /**
- * Converts a review that was saved with format plan/3, which hashed smaller pieces of a script than this release does.
- * Returns the current digest of the script's own code if all of its pieces have been reviewed. Does the same for the
- * shared runtime.
+ * Converts the digests of a code review that was saved with an earlier release (format plan/3). That release hashed a
+ * script in smaller pieces. The result has today's digest of the script's own code only if all of its pieces were
+ * reviewed. The same rule applies to the shared runtime.
  */
 export function translatePlan3Digests(
   script: string,
@@ -54,8 +54,9 @@ export function translatePlan3Digests(
 }
 
 /**
- * Replaces the inventory's digests in a text with zeros, so that they do not affect its hash. A text that already
- * contains such zeros is returned unchanged. Otherwise somebody could edit a digest to zeros without changing the hash.
+ * Replaces the inventory's digests in a text with zeros, so that they do not affect the text's hash. A text that
+ * already contains such zeros is returned unchanged. Otherwise, somebody could overwrite a digest in a script with
+ * zeros, and the script would still count as reviewed.
  */
 function maskDigests(text: string, digests: readonly string[]): string {
   const zeros = '0'.repeat(12);

@@ -47,8 +47,8 @@ export function parseOldScriptName(path: string, hosts: readonly string[] = []) 
 }
 
 /**
- * Parses the script names in a log of an earlier release. A name with two hosts can be ambiguous, so the host IDs are
- * first collected from the names with only one host.
+ * Parses the script names in a log of an earlier release. A name such as `remove-A-on-B` can be hard to split into its
+ * two host IDs. The IDs are therefore first collected from the names with only one host.
  */
 export function parseOldScriptNamesInLog(names: readonly string[]) {
   const hosts = names

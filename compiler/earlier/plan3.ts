@@ -1,11 +1,15 @@
-// Reads the scripts of an earlier release, with format plan/3. They listed their commands in comments, and their review
-// had digests of smaller pieces.
+// Reads the scripts of the earlier releases whose plan.json has the format plan/3. Those scripts list their commands in
+// comments. For `plan review`, those releases hashed each script in smaller pieces than today.
 
+/** Whether an earlier release, whose plan.json had the format plan/3, generated this script. */
 export function isPlan3Script(text: string): boolean {
   return text.includes('\n# --- page\n');
 }
 
-/** Lists the commands documented under each step: `$ ...` always runs, `? ...` only if needed. */
+/**
+ * Lists the commands that a script of an earlier release documents in comments under each step. A command marked `$`
+ * always runs, and one marked `?` runs only if needed.
+ */
 export function listPlan3Steps(main: string) {
   const steps = main.matchAll(/^ {2}begin .*\n {2}(\w+).*\n(?: {4}.*\n)*((?: {2}#.*\n)*)/gmu);
   return [...steps].map(([, name = '', comments = '']) => ({

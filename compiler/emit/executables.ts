@@ -5,7 +5,7 @@ import { render } from './render.ts';
 import { resolveDependencies } from './scripts/link.ts';
 import { emitRecover } from './scripts/recover.ts';
 import { createScriptEmitter, type EmittedFile } from './scripts/script.ts';
-import { emitSetUp } from './scripts/set-up.ts';
+import { emitSetUpScripts } from './scripts/set-up.ts';
 import type { Templates } from './templates.ts';
 import { emitTriage } from './triage.ts';
 
@@ -14,7 +14,7 @@ export function* emitExecutables(plan: Plan, templates: Templates): Generator<Em
   const { emit } = createScriptEmitter(plan, templates);
   for (const script of plan.scripts) yield emit(script);
   yield emitRecover(plan, templates);
-  yield* emitSetUp(plan, templates);
+  yield* emitSetUpScripts(plan, templates);
   yield* emitTriage(plan, templates);
   yield emitReviewScript(plan, templates);
 }

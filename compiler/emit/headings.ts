@@ -8,8 +8,8 @@ import { type BashFunction, parseFunctions } from '../bash/functions.ts';
 import { compareText } from '../text/characters.ts';
 
 /**
- * The headings that say which library folder (module) and file a function comes from, with their introductions. Both
- * are empty in scripts of earlier releases.
+ * The two headings above a function in a generated script, with their introductions. `module` names the function's
+ * library folder, and `file` its source file. Both are empty in scripts of earlier releases.
  */
 export interface Headings {
   readonly module: string;
@@ -31,8 +31,8 @@ export function formatModuleHeading(number: number, title: string, introduction:
 }
 
 /**
- * Puts a heading with the file's path above its code. A comment at the top of the file becomes part of the heading if
- * an empty line follows. Otherwise the comment belongs to the first function.
+ * Puts a heading with the file's path above the file's code. A comment at the top of the file joins that heading if an
+ * empty line follows the comment. Otherwise the comment belongs to the first function.
  */
 export function addFileHeading(path: string, bash: string): string {
   return `# == ${path}\n${/^(?:#.*\n)+\n/u.test(bash) ? '' : '\n'}${bash}`;
@@ -54,7 +54,7 @@ export function readFileHeading(text: string): string {
 }
 
 /** Formats the table of contents in a script's header, with one line for each chapter of functions. */
-export function formatContents(chapters: readonly Chapter<unknown>[]): string {
+export function formatTableOfContents(chapters: readonly Chapter<unknown>[]): string {
   return chapters
     .map(({ title, summary }) => `#   ${`#### ${title}`.padEnd(18)}${summary}`)
     .join('\n');
@@ -119,6 +119,6 @@ export function removeHeadings(text: string): string {
 }
 
 /** Sorts bash files before jq and SQL files, because a reader starts with the bash code that calls them. */
-export function compareFiles(a: string, b: string): number {
+export function compareFilesBashFirst(a: string, b: string): number {
   return Number(b.endsWith('.sh')) - Number(a.endsWith('.sh')) || compareText(a, b);
 }

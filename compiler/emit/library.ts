@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import { memoize } from '../text/memoize.ts';
-import { addFileHeading, compareFiles, formatModuleHeading } from './headings.ts';
+import { addFileHeading, compareFilesBashFirst, formatModuleHeading } from './headings.ts';
 
 const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
@@ -34,8 +34,8 @@ export function loadLibraryModules(): readonly LibraryModule[] {
 }
 
 /**
- * Loads the functions that only triage.sh and watch.sh use. Their heading gets `number`, which follows those of the
- * library's folders.
+ * Loads the functions that only triage.sh and watch.sh use. Each library folder has a numbered heading in a script, and
+ * the argument `number` is the number for these functions' heading.
  */
 export function loadMonitoringFunctions(number: number): string {
   const paths = ['triage', 'watch']
@@ -48,7 +48,7 @@ export function loadMonitoringFunctions(number: number): string {
 function listFiles(folder: string): readonly string[] {
   return readdirSync(new URL(folder, root), { recursive: true, encoding: 'utf8' })
     .map((path) => path.replaceAll('\\', '/'))
-    .sort(compareFiles);
+    .sort(compareFilesBashFirst);
 }
 
 const listFilesOnce = memoize(listFiles);

@@ -2,7 +2,7 @@
 
 import type { Plan } from '../plan/ir.ts';
 import { renderHtml } from './render.ts';
-import { buildContentSecurityPolicy, convertPage } from './runbook/page.ts';
+import { buildContentSecurityPolicy, convertPageToHtml } from './runbook/page.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
@@ -26,7 +26,7 @@ function renderPage(markdown: string, templates: Templates): string {
     title: /^# (.*)/u.exec(markdown)?.[1] ?? '',
     style,
     policy: buildContentSecurityPolicy(style),
-    body: { html: convertPage(markdown) },
+    body: { html: convertPageToHtml(markdown) },
   });
 }
 

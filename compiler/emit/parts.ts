@@ -1,4 +1,4 @@
-// Splits an emitted script into its sections and reads its header. Works for every release.
+// Splits a generated script into its sections, and reads its header. Scripts of every release are supported.
 
 import { earlierMarkers } from '../earlier/scripts.ts';
 import { memoize, memoizeLast } from '../text/memoize.ts';
@@ -84,14 +84,14 @@ const splitStandaloneScript = memoize(extractFunctions);
 const functionsMarker = '# ---- functions\n';
 
 /**
- * Maps the text of each generated section of functions to the functions in it, so that the text need not be parsed
- * again.
+ * Caches the list of functions in each script that this run has generated, so that they need not be parsed again. The
+ * key is the text of the script's section `# ---- functions`.
  */
 const emittedSections = new Map<string, readonly ScriptFunction[]>();
 
 /**
- * Joins a script's library functions into one text with headings, and caches the list so that splitScript need not
- * parse that text.
+ * Joins a script's library functions into one text with headings. Also caches the list of functions, so that
+ * splitScript need not parse that text.
  */
 export function joinFunctions(chapters: readonly Chapter<ScriptFunction>[]): string {
   const text = joinUnderHeadings(chapters);
@@ -129,7 +129,10 @@ export function removeFunctions(
 /** Matches a multi-line array constant. Such arrays list every host, and recur in most scripts of a bundle. */
 export const arrayConstant = /^(?:readonly|declare) -[aA] \w+=\(\n(?: .*\n)*\)$/gmu;
 
-/** Removes comments, quoted values and words with digits, so that scripts of one kind compare equal. */
+/**
+ * Removes comments, quoted values and words with digits from a script. The copies of a script for different hosts then
+ * compare equal.
+ */
 export function stripValues(text: string): string {
   return stripValuesFromText(text.replace(arrayConstant, stripValuesFromArray));
 }
@@ -147,7 +150,7 @@ function stripValuesFromText(text: string): string {
 }
 
 export interface ScriptSummary {
-  /** Such as `restore the snapshot on host-1`. */
+  /** The script's title, such as `restore the snapshot on host-1`. */
   readonly title: string;
   /** The script's irreversible effects, or an empty string. */
   readonly lasting: string;

@@ -35,7 +35,9 @@ const html: Dialect = {
   noEscape: false,
 };
 
-/** Returns the Handlebars options for an output format. They make unknown helpers and fields errors. */
+/**
+ * Returns the Handlebars options for an output format. With these options, an unknown helper or field causes an error.
+ */
 function getCompileOptions({ helpers, noEscape }: Dialect): CompileOptions {
   const knownHelpers = Object.fromEntries(Object.keys(helpers).map((name) => [name, true]));
   return { noEscape, knownHelpers, knownHelpersOnly: true, strict: true, preventIndent: true };

@@ -32,8 +32,8 @@ export function loadTemplates() {
       systemd: modules.map(({ bash }) => bash.systemd).join('\n'),
     },
     /**
-     * The template of recover.sh, with the files of templates/recover/ inlined. It must be a single text, because
-     * link.ts searches that text for the library functions that the script needs.
+     * The template of recover.sh, with the files of templates/recover/ inlined. They are inlined because link.ts
+     * searches a single text for the library functions that a script calls.
      */
     recover: read('recover.sh.hbs').replace(/^\{\{> ([\w-]+)\}\}\n/gmu, (_, part: string) =>
       read(`recover/${part}.sh.hbs`),
@@ -79,8 +79,8 @@ export function loadTemplates() {
 }
 
 /**
- * Quotes a value so that bash reads it literally and ShellCheck accepts it. Throws a TypeError unless the value is an
- * integer or a string without NUL, which bash cannot store.
+ * Quotes a value so that bash reads it literally and ShellCheck accepts it. The value must be an integer or a string,
+ * or a TypeError is thrown. A string with NUL is rejected too, because bash cannot store NUL.
  */
 export function sh(value: unknown): string {
   if (Number.isSafeInteger(value)) return `'${value}'`;

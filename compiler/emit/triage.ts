@@ -4,15 +4,15 @@ import type { Host } from '../cluster/hosts.ts';
 import { apiUrl, clientUrl, peerUrl } from '../plan/addresses.ts';
 import type { Plan } from '../plan/ir.ts';
 import { render } from './render.ts';
-import { renderStandalone } from './scripts/link.ts';
+import { renderStandaloneScript } from './scripts/link.ts';
 import type { Option } from './scripts/option.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import { triageOptions } from './scripts/utility-options.ts';
 import type { Templates } from './templates.ts';
 
 /**
- * Monitoring warns when the last backup is this many hours old. That allows for one missed daily backup, or two missed
- * hourly ones.
+ * Monitoring warns when the last backup is this many hours old. The limits tolerate one missed daily backup, or two
+ * missed hourly backups.
  */
 const backupMaxHours = { daily: 48, hourly: 3 };
 
@@ -42,7 +42,7 @@ export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFi
   };
   const library = templates.monitoringLibrary;
   const renderScript = (template: string, options: readonly Option[]) =>
-    renderStandalone(plan, templates, template, options, { view, constants, library });
+    renderStandaloneScript(plan, templates, template, options, { view, constants, library });
   return [
     { path: 'triage.sh', mode: 0o755, text: renderScript(templates.triage, triageOptions) },
     { path: 'before/watch.sh', mode: 0o755, text: renderScript(templates.watch, []) },

@@ -44,19 +44,19 @@ const listPossibleCalls = memoize((code) =>
 export type Functions = ReadonlyMap<string, string>;
 
 /**
- * Lists the conditions that a script's own code declares with `# When:`. They override a `# Rarely:` comment with the
- * same text in a library function. For example, restoring a backup is rare in general, but expected if the inventory
- * says that every server is lost.
+ * Lists the conditions that a script's own code declares with `# When:`. Such a condition counts as typical, even where
+ * a library function marks it `# Rarely:`. For example, restoring a backup is normally rare, but typical if the
+ * inventory says that every server is lost.
  */
 export function listExpectedConditions(main: string): readonly string[] {
   return main.match(/(?<=^ *# When: ).*/gmu) ?? [];
 }
 
 /**
- * Returns the functions that the code `start` reaches without entering a `# Rarely:` branch, in the order of their
- * first call.
+ * Returns the functions that the bash code in the argument `start` calls, directly or indirectly. Branches marked
+ * `# Rarely:` are skipped. The functions are in the order of their first call.
  */
-export function followUsualPath(
+export function findFunctionsOnUsualPath(
   start: string,
   functions: Functions,
   expected: readonly string[],

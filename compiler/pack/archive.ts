@@ -24,8 +24,8 @@ const sharedText =
   /^(?:(?:readonly|declare) -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;
 
 /**
- * The minimum size in bytes at which shared text is compressed separately. For less, gzip's overhead would exceed the
- * saving.
+ * Text that several scripts share is compressed separately only if it has at least this many bytes. For shorter text,
+ * gzip's overhead would exceed the saving.
  */
 const smallestShared = 2048;
 
@@ -43,8 +43,8 @@ export function createCompressor(): (entry: Entry) => CompressedEntry {
     // latin1 has one character for each byte, so the offset of a match is also its offset in `blocks`.
     for (const { 0: text, index } of blocks.toString('latin1').matchAll(sharedText)) {
       if (text.length < smallestShared) continue;
-      // The text between the shared parts gets the fastest level, 1. There are thousands of such small pieces, and a
-      // higher level gains little.
+      // Compress the text that is unique to this script at gzip's fastest level, 1. There are thousands of such small
+      // pieces, and a higher level gains little.
       members.push(compress(blocks.subarray(done, index), 1), compressShared(text));
       done = index + text.length;
     }

@@ -1,4 +1,4 @@
-// Checks that all copies of a shared function in a bundle are identical, because reviewers read only one of them.
+// Checks that a shared function is identical in every script of a bundle, because reviewers read only one copy of it.
 
 import {
   extractFunctions,

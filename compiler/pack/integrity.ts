@@ -66,7 +66,10 @@ export interface Finding {
  * Compares a bundle's files with its SHA256SUMS, and lists the problems. Fails if SHA256SUMS is missing or invalid. The
  * argument `name` is the directory or archive to mention in errors.
  */
-export function checkIntegrity(name: string, scan: BundleScan): Result<{ bundle: CheckedBundle }> {
+export function checkBundleIntegrity(
+  name: string,
+  scan: BundleScan,
+): Result<{ bundle: CheckedBundle }> {
   const { files, texts } = scan;
   const text = texts.get(manifestName) ?? '';
   const asText = checkLineEndings(name, text);
@@ -165,7 +168,7 @@ const findingCodes = {
 } as const;
 
 /** Converts a problem in a bundle into an error message about the path `file`. */
-export function describeFinding({ kind, what }: Finding, file: string): Diagnostic {
+export function describeBundleProblem({ kind, what }: Finding, file: string): Diagnostic {
   return problem(findingCodes[kind], file, what);
 }
 

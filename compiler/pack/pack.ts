@@ -18,8 +18,8 @@ import { compareText } from '../text/characters.ts';
 import { type CompressedEntry, createCompressor, type Written, writeArchive } from './archive.ts';
 import {
   type CheckedBundle,
-  checkIntegrity,
-  describeFinding,
+  checkBundleIntegrity,
+  describeBundleProblem,
   describeMissingPlan,
 } from './integrity.ts';
 import { scanBundle } from './scan.ts';
@@ -80,7 +80,7 @@ export async function packBundle(directory: string, request: PackRequest): Promi
   if (around !== null) {
     return reportCannotRun([problem('BUN044', out, `${out} is in the bundle ${around}`)]);
   }
-  const checked = checkIntegrity(directory, scanned.scan);
+  const checked = checkBundleIntegrity(directory, scanned.scan);
   if (!checked.ok) return reportCannotRun(checked.diagnostics);
   const { bundle } = checked;
   if (bundle.cluster === null) return reportCannotRun([describeMissingPlan(directory)]);
@@ -88,7 +88,7 @@ export async function packBundle(directory: string, request: PackRequest): Promi
     // Modes are set while packing, so wrong ones on disk do not matter.
     ...bundle.findings
       .filter(({ kind }) => kind !== 'mode')
-      .map((finding) => describeFinding(finding, directory)),
+      .map((finding) => describeBundleProblem(finding, directory)),
     ...bundle.absent.map((host) =>
       problem('BUN036', directory, `the scripts for ${host} are missing`),
     ),
@@ -127,8 +127,8 @@ interface Packing extends PackRequest {
 /** Writes all archives to a temporary directory, and moves them into place only when every one is complete. */
 async function writeArchives(packing: Packing): Promise<Report<Packed>> {
   const { out, folder, bundle, cluster, unlisted, progress } = packing;
-  // The temporary directory goes inside the output directory. That may be a mount point, such as a USB stick, and a
-  // rename cannot cross file systems.
+  // Create the temporary directory inside the output directory, because a rename cannot cross file systems. The output
+  // directory may be a mount point, such as a USB stick.
   const work = openStagingArea(resolve(out, 'archives'));
   try {
     mkdirSync(work.fresh);
@@ -141,8 +141,8 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
       const name = `${cluster.name}-${host?.id ?? getCompleteArchiveSuffix(cluster)}.tar.gz`;
       progress(`Packing ${name}`);
       await nextTurn();
-      // If the cluster has only one host, its archive has every script. Verification then takes that archive for the
-      // complete bundle, so it must have all other files too.
+      // In a cluster with one host, that host's archive has every script. `plan verify` therefore treats the archive as
+      // the complete bundle, and expects all other files in it too.
       const files = selectFiles(cluster.hosts.length === 1 ? null : host);
       const [file, draft] = [join(out, name), join(work.fresh, name)];
       const written = writeArchive(
@@ -210,8 +210,8 @@ async function compressFiles({ directory, folder, bundle, unlisted, progress }: 
 }
 
 /**
- * Returns a function that lists the files for one host's archive, sorted by path. Given null, that function lists all
- * files.
+ * Returns a function that lists the files for one host's archive, sorted by path. Pass null instead of a host to list
+ * all files.
  */
 function createFileSelector(files: readonly CompressedFile[]) {
   const scriptsOf = new Map<string, CompressedFile[]>();
@@ -242,8 +242,8 @@ function getCompleteArchiveSuffix({ hosts }: Cluster): string {
 }
 
 /**
- * Returns the checksum and size of the archive at `file` if it already contains exactly these files, and otherwise
- * null. The contents are compared, because earlier releases compressed the same files differently.
+ * Checks whether the archive at `file` already contains exactly these files. Returns its checksum and size if so, and
+ * otherwise null. The unpacked contents are compared, because earlier releases compressed the same files differently.
  */
 async function findEquivalentArchive(
   file: string,

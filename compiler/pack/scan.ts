@@ -27,7 +27,7 @@ export interface BundleScan {
 }
 
 /** Returns an empty record of a bundle's files, and a function that adds one file to the record. */
-function createScan() {
+function createFileCollector() {
   const scan = {
     files: new Map<string, ScannedFile>(),
     texts: new Map<string, string>(),
@@ -49,7 +49,7 @@ function createScan() {
  * cannot be listed.
  */
 export function scanDirectory(directory: string): BundleScan {
-  const { scan, add } = createScan();
+  const { scan, add } = createFileCollector();
   // Without SHA256SUMS this is not a bundle. Return early, to avoid hashing an unrelated tree such as a home directory.
   if (!readdirSync(directory).includes(manifestName)) return scan;
   for (const path of listFiles(directory)) {
@@ -67,7 +67,7 @@ export function scanDirectory(directory: string): BundleScan {
  * packed bundle.
  */
 async function scanArchive(file: string): Promise<BundleScan> {
-  const { scan, add } = createScan();
+  const { scan, add } = createFileCollector();
   let folder: string | null = null;
   const addFile = (entry: Entry) => {
     const [top = '', ...rest] = entry.path.split('/');

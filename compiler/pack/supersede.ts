@@ -3,12 +3,12 @@
 import { mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { exists, isDirectory, isFile } from '../bundle/tree.ts';
-import { checkIntegrity } from './integrity.ts';
+import { checkBundleIntegrity } from './integrity.ts';
 import { scanBundle } from './scan.ts';
 
 /**
- * Lists the cluster's outdated archives in a directory: all that are not in `current`. The archive of a host that has
- * left the cluster is included. Files that `plan pack` did not write are never included.
+ * Lists the cluster's outdated archives in a directory. An archive is outdated unless its path is in the argument
+ * `current`, so the archive of a removed host is outdated too. Files that `plan pack` did not write are never listed.
  */
 export async function findSupersededArchives(
   directory: string,
@@ -26,13 +26,13 @@ export async function findSupersededArchives(
 
 async function readClusterName(file: string): Promise<string | undefined> {
   const scanned = await scanBundle(file, 'archive');
-  const checked = scanned.ok ? checkIntegrity(file, scanned.scan) : null;
+  const checked = scanned.ok ? checkBundleIntegrity(file, scanned.scan) : null;
   return checked?.ok ? checked.bundle.cluster?.name : undefined;
 }
 
 /**
- * Moves the files into a new subdirectory `replaced-N`, and returns its path. A directory outside `directory` would not
- * do, because it could be on another file system.
+ * Moves the files into a new subdirectory `replaced-N`, and returns its path. A subdirectory is used because a rename
+ * cannot cross file systems.
  */
 export function setAside(directory: string, files: readonly string[]): string {
   let number = 1;

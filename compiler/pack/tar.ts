@@ -68,7 +68,7 @@ export async function readArchive(
     if (event.type !== 'entry') continue;
     const { path, mode = 0, size } = event.entry;
     const danger =
-      findReasonToReject(event.entry) ?? (seen.has(path) ? `${path} appears twice` : null);
+      explainUnsafeTarEntry(event.entry) ?? (seen.has(path) ? `${path} appears twice` : null);
     if (danger !== null) throw new BadArchive(danger);
     seen.add(path);
     total += size;
@@ -79,9 +79,8 @@ export async function readArchive(
 }
 
 /**
- * Parses a tar stream, and yields the parser's events. The parser skips unknown extension headers, and any data after
- * the end of the archive. Such bytes could make tar unpack files that were never verified, so this function rejects
- * them.
+ * Parses a tar stream, and yields the parser's events. Rejects unknown extension headers, and any data after the end of
+ * the archive. The parser would skip such bytes, but tar might unpack them as files that were never verified.
  */
 async function* parseTarStream(source: AsyncIterable<Buffer>): AsyncGenerator<ParseEvent> {
   const parser = new Parser({ strict: true });
@@ -95,7 +94,7 @@ async function* parseTarStream(source: AsyncIterable<Buffer>): AsyncGenerator<Pa
     recent = Buffer.concat([recent.subarray(-2 * limits.path), chunk]);
     received += chunk.length;
     parser.push(chunk);
-    for (let event = readEvent(parser); event !== undefined; event = readEvent(parser)) {
+    for (let event = readTarEvent(parser); event !== undefined; event = readTarEvent(parser)) {
       if (event.type === 'entry') {
         const extensions = readFrom(endOfFile).subarray(0, parser.offset - block - endOfFile);
         if (!hasOnlyExpectedHeaders(event.entry, extensions))
@@ -111,7 +110,7 @@ async function* parseTarStream(source: AsyncIterable<Buffer>): AsyncGenerator<Pa
   if (!isComplete) throw new BadArchive('it is truncated');
 }
 
-function readEvent(parser: Parser): ParseEvent | undefined {
+function readTarEvent(parser: Parser): ParseEvent | undefined {
   try {
     return parser.next();
   } catch (cause) {
@@ -126,10 +125,10 @@ function hasOnlyExpectedHeaders({ path, extended }: EntryData, extensions: Buffe
 }
 
 /**
- * Returns why a tar entry is unsafe to unpack, or null. When root runs tar, it uses the entry's path, mode and owner as
- * they are.
+ * Returns why a tar entry is unsafe to unpack, or null. The path, mode and owner are all checked, because tar applies
+ * them unchanged when it runs as root.
  */
-function findReasonToReject({ type, path, mode = 0, uid, gid, uname, gname }: EntryData) {
+function explainUnsafeTarEntry({ type, path, mode = 0, uid, gid, uname, gname }: EntryData) {
   if (type !== 'File') return `${JSON.stringify(path)} is not a regular file`;
   if (!isSafePath(path)) return `the path ${JSON.stringify(path)} is not accepted`;
   if (mode !== 0o644 && mode !== 0o755)

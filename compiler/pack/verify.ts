@@ -7,8 +7,8 @@ import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnos
 import { type Report, reportCannotRun, reportProblems } from '../diagnostics/result.ts';
 import {
   type CheckedBundle,
-  checkIntegrity,
-  describeFinding,
+  checkBundleIntegrity,
+  describeBundleProblem,
   describeMissingPlan,
 } from './integrity.ts';
 import { compareWithLock, type Lock } from './lock.ts';
@@ -45,7 +45,7 @@ export async function verifyBundle(
     return reportCannotRun([problem('BUN039', target, what)]);
   }
   const { scan } = scanned;
-  const checked = checkIntegrity(target, scan);
+  const checked = checkBundleIntegrity(target, scan);
   if (!checked.ok) return reportCannotRun(checked.diagnostics);
   const { bundle } = checked;
   if (bundle.cluster === null) return reportCannotRun([describeMissingPlan(target)]);
@@ -55,7 +55,7 @@ export async function verifyBundle(
     ...listDigestProblems(target, bundle, request),
     ...(request.lock === undefined ? [] : compareWithLock(target, bundle, request.lock)),
     ...signature,
-    ...bundle.findings.map((finding) => describeFinding(finding, target)),
+    ...bundle.findings.map((finding) => describeBundleProblem(finding, target)),
   ];
   if (problems.length > 0) return reportProblems(problems);
   const signed = scan.texts.has(signatureName);

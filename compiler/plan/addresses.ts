@@ -39,8 +39,8 @@ export function swarmAddress(host: Host): string {
 }
 
 /**
- * Returns the name that this bundle gives to recoveries on a recovery host. Each recovery's directory name and etcd
- * cluster token begin with this name.
+ * Returns the prefix for the names of this bundle's recoveries on the given host. Each recovery's directory name and
+ * etcd cluster token begin with this prefix.
  */
 export function getRecoveryName({ cluster, runDigest }: Plan, recoveryHost: string): string {
   return `${cluster.name}-${recoveryHost}-${runDigest.slice(0, 12)}`;

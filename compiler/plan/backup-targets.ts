@@ -4,10 +4,11 @@ import { hasTargetPassword } from '../text/passwords.ts';
 import type { Plan } from './ir.ts';
 
 /**
- * Returns the rsync and rclone destinations that get copies of backups. A destination is unsafe, and gets none, if it
- * contains a password or would get unencrypted copies without permission. The field `withheld` then says why.
- * Validation rejects unsafe destinations, but the plan.json of an earlier release can have one. Its scripts still take
- * local backups.
+ * Returns the rsync and rclone destinations that get copies of backups. An unsafe destination is left out, and the
+ * field `withheld` says why. A destination is unsafe in two cases:
+ * - It contains a password.
+ * - Its copies would be unencrypted, and the inventory does not allow that.
+ * Validation rejects both, but the plan.json of an earlier release can have them. Local backups are still taken.
  */
 export function selectBackupTargets(before: Plan['cluster']['before']) {
   const isExposed = before.recipients.length === 0 && before.allowUnencrypted !== true;

@@ -8,7 +8,7 @@ import { withDigest } from './digest.ts';
 import { planFormat } from './format.ts';
 import { digestForRecoveryName, digestInventory } from './identity.ts';
 import type { Plan } from './ir.ts';
-import { planScripts, planSteps } from './scripts.ts';
+import { listBundleScripts, listRecoverySteps } from './scripts.ts';
 
 /**
  * Builds the contents of plan.json. Throws if the inventory says that quorum is intact, or if no server can be the
@@ -46,8 +46,8 @@ export function buildPlan(inventory: Inventory, bundled: readonly BundledTool[] 
     },
     recovery: { ...settings, ...choice, deadlines, toolsDirectory: tools.directory },
     quorum: { verdict, servers, lost, threshold, words },
-    scripts: planScripts(inventory),
-    steps: planSteps(inventory, chosen),
+    scripts: listBundleScripts(inventory),
+    steps: listRecoverySteps(inventory, chosen),
     ...(bundled.length === 0 ? {} : { tools: bundled }),
   });
 }

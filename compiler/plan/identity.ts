@@ -1,5 +1,6 @@
-// Computes the digests that identify an inventory. Hosts and triage reports store these digests. An unchanged inventory
-// must therefore have the same digests in every release, so a new setting is hashed only if the inventory sets it.
+// Computes the digests that identify an inventory. Hosts and triage reports store these digests, so an unchanged
+// inventory must have the same digests in every release. A newly introduced setting is therefore hashed only if the
+// inventory sets it.
 
 import type { Host } from '../cluster/hosts.ts';
 import type { Inventory } from '../inventory/schema.ts';
@@ -18,9 +19,9 @@ export function digestInventory(inventory: Inventory): string {
 }
 
 /**
- * Returns the digest by which scripts recognize that a recovery in progress on a host is theirs. Changing `format`
- * below stops new scripts from continuing a recovery that older scripts began. Change it only if they really cannot
- * continue.
+ * Returns the digest that is part of each recovery's name. Scripts use it to recognize a recovery that their own bundle
+ * began. If you change `format` below, new scripts refuse to continue a recovery of older scripts. So change it only if
+ * the two are really incompatible.
  */
 export function digestForRecoveryName(inventory: Inventory): string {
   return digestJson({ ...omitSettingsUnusedInRecovery(inventory), format: 'plan/5' });

@@ -55,7 +55,9 @@ const scriptObject = z.strictObject({
 });
 export type Script = ValueOf<typeof scriptObject>;
 
-/** One run of a script in the recovery. A step is skipped if its target turns out to be the recovery host. */
+/**
+ * One run of a script in the recovery. The step is skipped if the host that it acts on is chosen as the recovery host.
+ */
 const stepObject = z.strictObject({
   role,
   /** The host that the step acts on, or null for the recovery host. */

@@ -1,19 +1,19 @@
 // Lists each kind of script (a job), with its path in a bundle and the host on which it runs. The number in a script's
-// name is a phase of pgEdge's recovery guide. It is fixed, so editing the inventory never renames a script.
+// name is a phase of pgEdge's recovery guide. The numbers are fixed, so editing the inventory never renames a script.
 
 import type { HostMode } from '../cluster/hosts.ts';
 import type { Role } from './ir.ts';
 
 export interface Job {
   /**
-   * The script's path. If `folder` is `server` or `client`, each such host has a copy in its own folder. Otherwise the
-   * bundle has one copy.
+   * The script's path. If the field `folder` is `server` or `client`, every host of that kind has a copy in its own
+   * folder. Otherwise the bundle has one copy.
    */
   readonly file: string;
   readonly folder: HostMode | null;
   /**
-   * Where the script runs. `target` means the host that the script acts on, and `server` and `host` mean any such
-   * machine.
+   * Where the script runs. `target` is the host that the script acts on, `server` is any server, and `host` is any
+   * host.
    */
   readonly runsOn: 'recovery host' | 'target' | 'server' | 'host';
   /** The only orchestrator that has this script. Unset if both have it. */

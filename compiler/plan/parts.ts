@@ -52,9 +52,9 @@ export function getPartTitle(part: PartName, repairsRows: boolean): string {
 const rejoiningRoles: readonly Role[] = ['reattach', 'client-swarm', 'client-restart', 'clients'];
 
 /**
- * Returns the title that recover.sh prints before a script. It is usually the title under which the audit lists the
- * script. Scripts that rejoin hosts are the exception: "Restoring quorum" would mislead, because quorum is back by
- * then.
+ * Returns the title that recover.sh prints before a script. It is usually the title of the script's section in
+ * AUDIT.md. Scripts that rejoin hosts get another title: their section is "Restoring quorum", but quorum is already
+ * back when they run.
  */
 export function getPrintedTitle(role: Role, repairsRows: boolean): string {
   if (rejoiningRoles.includes(role)) return 'Rejoining hosts';

@@ -36,7 +36,7 @@ export function readPlan(text: string, file: string): ReadPlan {
   } catch (error) {
     return rejectPlan('PLAN001', file, error instanceof Error ? error.message : 'not JSON');
   }
-  if (isInventory(value)) return rejectInventory(file);
+  if (isInventory(value)) return rejectInventoryGivenAsPlan(file);
   const given = asRecord(value);
   const number = parseFormatVersion(given.format);
   if (number === null || number > (parseFormatVersion(planFormat) ?? 0)) {
@@ -109,7 +109,7 @@ const problem = createDiagnosticFactory({
   PLAN007: ['The plan was edited after it was compiled.', copyAgain],
 });
 
-function rejectInventory(file: string): ReadPlan {
+function rejectInventoryGivenAsPlan(file: string): ReadPlan {
   const found = createDiagnostic('PLAN002', file, {
     what: 'this is an inventory, not a plan',
     why: 'Another command reads it.',

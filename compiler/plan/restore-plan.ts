@@ -101,8 +101,8 @@ const facts = z.strictObject({
 });
 
 /**
- * Builds the schema for some kinds of effect that a restore plan predicts. `fields` are the extra fields of those
- * kinds.
+ * Builds the schema for one group of the effects that a restore plan predicts. `kinds` names the effects in the group,
+ * and `fields` has their extra fields.
  */
 const effect = <const Kinds extends readonly string[], Fields extends z.ZodRawShape>(
   kinds: Kinds,

@@ -6,7 +6,7 @@ import type { Role, Script, Step } from './ir.ts';
 import { getScriptPath, jobs, roles } from './jobs.ts';
 
 /** Lists the scripts that the bundle for this inventory contains. */
-export function planScripts({ hosts, orchestrator, recovery }: Inventory): readonly Script[] {
+export function listBundleScripts({ hosts, orchestrator, recovery }: Inventory): readonly Script[] {
   const hasClients = hosts.some(({ mode }) => mode === 'client');
   const isNeeded = (role: Role) => {
     if (role === 'reattach') return recovery.rejoin !== 'guide';
@@ -23,12 +23,12 @@ export function planScripts({ hosts, orchestrator, recovery }: Inventory): reado
 }
 
 /**
- * Lists the steps of a recovery in order. The argument `chosen` is the recovery host, or undefined if any server can be
- * the recovery host.
- * Surviving hosts are reattached before lost hosts are removed. A removal updates databases, and the Control Plane
- * finishes an update only when all of the database's hosts are up. New machines join after the removals.
+ * Lists the steps of a recovery in order. The argument `chosen` is the recovery host, or undefined if it can be any
+ * server.
+ * Surviving hosts are reattached before lost hosts are removed. Removing a host updates its databases, and the Control
+ * Plane finishes an update only when all of the database's hosts are up. New machines join after the removals.
  */
-export function planSteps(
+export function listRecoverySteps(
   { hosts, orchestrator, recovery: { rejoin } }: Inventory,
   chosen: Host | undefined,
 ): readonly Step[] {
@@ -48,9 +48,9 @@ export function planSteps(
     // Client hosts need a restart step only on systemd. On Swarm, phase 4 restarts them remotely.
     ...(swarm ? [] : intactClients).map((host) => step('client-restart', host)),
     ...others.map((host) => step('remove', host, isRemoved(host))),
-    ...servers.filter(mayReturn).map((host) => step('join', host, isRemoved(host))),
+    ...servers.filter(isNotRetired).map((host) => step('join', host, isRemoved(host))),
     ...clients
-      .filter(mayReturn)
+      .filter(isNotRetired)
       .flatMap((host) => [
         ...(newSwarm && hasDisk(host) ? [step('client-swarm', host)] : []),
         step('client-clear', host, isRemoved(host)),
@@ -70,7 +70,7 @@ function step(role: Role, target: Host | null, isExpected = true): Step {
   return { role, target: target?.id ?? null, when: isExpected ? 'always' : 'if-needed' };
 }
 
-function mayReturn({ state }: Host): boolean {
+function isNotRetired({ state }: Host): boolean {
   return state !== retired;
 }
 

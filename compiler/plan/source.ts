@@ -49,8 +49,8 @@ export function parseStoredInventory(
 }
 
 /**
- * Whether a plan.json was compiled from the inventory in `text`. Hosts that were named with `--lost` make no
- * difference.
+ * Whether a plan.json was compiled from the inventory in the argument `text`. The answer is the same whether or not it
+ * was compiled with `--lost`.
  */
 export function isCompiledFrom(plan: Plan, text: string, file: string): boolean {
   const lost = plan.cluster.hosts.filter(({ state }) => state === 'lost').map(({ id }) => id);

@@ -1,18 +1,18 @@
 // Renders AUDIT.html: one page without JavaScript that holds AUDIT.md and all the code that it links to. Element IDs
 // and line numbers are relative to each function, so editing one function changes only that function's markup.
 
-import { createLocator } from '../emit/changes/list.ts';
+import { createLineNumberFinder } from '../emit/changes/list.ts';
 import { renderHtml } from '../emit/render.ts';
 import { escapeHtml } from '../emit/runbook/inline.ts';
-import { buildContentSecurityPolicy, convertPage } from '../emit/runbook/page.ts';
+import { buildContentSecurityPolicy, convertPageToHtml } from '../emit/runbook/page.ts';
 import type { Templates } from '../emit/templates.ts';
 import { memoize } from '../text/memoize.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
 import { locateSections } from './sections.ts';
 
 /**
- * A pane of code that a link opens. It shows a script's own code, the shared runtime, or functions of one library
- * folder.
+ * A pane in AUDIT.html that opens when the reader follows a link. It shows a script's own code, the shared runtime, or
+ * the functions of one library folder.
  */
 interface Panel {
   readonly title: string;
@@ -38,7 +38,7 @@ export function emitAuditHtml(
   const targets = new Set<string>();
   const readScript = memoize((path) => {
     const text = scripts.get(path) ?? '';
-    return { main: locateSections(text).main, locate: createLocator(text) };
+    return { main: locateSections(text).main, locate: createLineNumberFinder(text) };
   });
 
   /** Turns a link to a script, a function or a line of a function into a link to that code on the page. */
@@ -55,7 +55,7 @@ export function emitAuditHtml(
 
   const scriptLink = /<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu;
   // The links must be converted before the panels are built, because linkToCode fills `mainSections` and `targets`.
-  const audit = { html: convertPage(markdown).replace(scriptLink, linkToCode) };
+  const audit = { html: convertPageToHtml(markdown).replace(scriptLink, linkToCode) };
   const mainPanels = [...mainSections].map(([path, piece]) => ({
     title: `Main section of ${path}`,
     introduction: '',
@@ -116,8 +116,8 @@ const splitAtPossibleCalls = memoize((line) => {
 });
 
 /**
- * Formats code as HTML. Each call links to its function, and each line that a link leads to is marked. The style sheet
- * adds line numbers.
+ * Formats bash code as HTML. Each function call becomes a link to that function. Lines that are the target of a link
+ * are highlighted. The style sheet adds line numbers.
  */
 function formatCodeAsHtml(
   { name, text }: Piece,

@@ -9,7 +9,7 @@ import type { Plan, Role, Script } from '../plan/ir.ts';
 import { getJobName } from '../plan/jobs.ts';
 import { pluralize } from '../text/pluralize.ts';
 import { listChecks } from './checks.ts';
-import { identify, mergeChanges } from './part-changes.ts';
+import { getChangeKey, mergeChanges } from './part-changes.ts';
 import { indexFunctions } from './paths.ts';
 import type { CodePart, PartCode, Piece } from './portions.ts';
 import { getAuditPartOf, type ReviewPart } from './review-parts.ts';
@@ -80,13 +80,13 @@ function describeAuditPart(part: ReviewPart, review: Review) {
   const usual = usualScripts.flatMap(({ path, changes }) =>
     changes.map((change) => ({ ...change, path })),
   );
-  const listed = new Set(usual.map(identify));
+  const listed = new Set(usual.map(getChangeKey));
   const other = mergeChanges(
     examples
       .flatMap(({ path }) =>
         (readChangeList(review.scripts.get(path) ?? '') ?? []).map((each) => ({ ...each, path })),
       )
-      .filter((change) => !listed.has(identify(change))),
+      .filter((change) => !listed.has(getChangeKey(change))),
   );
   return {
     ...part,
@@ -103,20 +103,22 @@ function describeAuditPart(part: ReviewPart, review: Review) {
       ...usualScripts.map(({ path, similar }) => ({
         path,
         similar: abbreviateList(similar),
-        groups: describeChanges(usual.filter((change) => change.path === path)),
+        groups: groupChangesForAudit(usual.filter((change) => change.path === path)),
       })),
-      ...(other.length === 0 ? [] : [{ path: '', similar: '', groups: describeChanges(other) }]),
+      ...(other.length === 0
+        ? []
+        : [{ path: '', similar: '', groups: groupChangesForAudit(other) }]),
     ],
     hasUsualScripts: usualScripts.length > 0,
-    checks: describeChecks(examples, review),
-    walkthroughs: describeSteps(
+    checks: listPreflightChecksForAudit(examples, review),
+    walkthroughs: listStepsForAudit(
       examples.filter(({ isUsual }) => isUsual),
       review,
     ),
   };
 }
 
-function describeChanges(changes: readonly ListedChange[]) {
+function groupChangesForAudit(changes: readonly ListedChange[]) {
   return groupByCondition(changes).map(({ condition, changes: group }) => ({
     condition: condition === '' ? null : [condition],
     changes: group.map((change) => ({
@@ -132,10 +134,9 @@ function linkToChange({ path, place, command }: Pick<ListedChange, 'path' | 'pla
 }
 
 /**
- * Lists each preflight check once, with the scripts that run it. The list of scripts is empty if all of them run the
- * check.
+ * Lists each preflight check once, with the scripts that run it. If every script runs a check, no scripts are named.
  */
-function describeChecks(examples: readonly PlanExample[], { scripts }: Review) {
+function listPreflightChecksForAudit(examples: readonly PlanExample[], { scripts }: Review) {
   const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
   for (const { path, role } of examples) {
     const functions = indexFunctions(locateSections(scripts.get(path) ?? ''));
@@ -155,7 +156,7 @@ function describeChecks(examples: readonly PlanExample[], { scripts }: Review) {
   }));
 }
 
-function describeSteps(examples: readonly PlanExample[], { emitter, scripts }: Review) {
+function listStepsForAudit(examples: readonly PlanExample[], { emitter, scripts }: Review) {
   return examples.map((example) => ({
     path: example.path,
     steps: listSteps(scripts.get(example.path) ?? '', emitter.getConstants(example)).map(
@@ -173,7 +174,7 @@ function describeCodeToRead({ usual, rest, borrowsFrom }: PartCode) {
   const describePortion = (code: CodePart, caption: string) =>
     code.lines === 0
       ? []
-      : { caption, kinds: describeScriptKinds(code), items: describeFunctions(code) };
+      : { caption, kinds: describeScriptKinds(code), items: listSharedCodeForAudit(code) };
   return {
     usualLines: formatWithCommas(usual.lines),
     otherLines: formatWithCommas(rest.lines),
@@ -196,7 +197,7 @@ function describeScriptKinds({ kinds }: CodePart) {
 }
 
 /** Returns one entry for the shared runtime and for each library folder, with a link and a line count. */
-function describeFunctions({ unheaded, modules }: CodePart) {
+function listSharedCodeForAudit({ unheaded, modules }: CodePart) {
   const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
   return [
     ...unheaded.map((piece) => ({

@@ -13,11 +13,12 @@ import { toolPath } from '../tools/tool.ts';
 import { abbreviateList } from './summary.ts';
 
 /**
- * Matches the settings that the review's list omits because they are shown elsewhere. The table of hosts shows the
- * state, data directory and zone. The runbook shows the notes, and why the recovery host was chosen.
+ * Matches the settings that REVIEW.md leaves out of its list of settings, because they are shown elsewhere. The table
+ * of hosts shows the state, data directory and zone. The runbook shows the notes, and why the recovery host was chosen.
  */
 const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory|zone)$|notes$|^recovery\.because$/u;
 
+/** Returns the values that the template of REVIEW.md reads. */
 export function buildClusterView(plan: Plan) {
   const inventory = readInventory(plan);
   if (inventory === null) throw new Error('the values in plan.json do not form a valid inventory');
@@ -33,7 +34,7 @@ export function buildClusterView(plan: Plan) {
     offHost: [code(planView.backup.offHost)],
     clients: cluster.hosts.some(({ mode }) => mode === 'client'),
     apiUrl: apiUrl(cluster.api, host),
-    hostRows: cluster.hosts.map((each) => describeHost(each, zones.length > 0)),
+    hostRows: cluster.hosts.map((each) => buildHostRow(each, zones.length > 0)),
     zones,
     settings,
     shortcomings: shortcomings.map((shortcoming) => ({ ...shortcoming, text: [shortcoming.text] })),
@@ -54,7 +55,7 @@ function describeZoneLoss({ zone, hosts, alive, verdict }: ZoneLoss) {
   };
 }
 
-function describeHost(
+function buildHostRow(
   { id, addresses, mode, state, dataDirectory, zone }: Host,
   hasZones: boolean,
 ) {

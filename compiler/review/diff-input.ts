@@ -31,7 +31,7 @@ export interface DiffInput {
 export async function openDiffInput(path: string): Promise<Result<{ input: DiffInput }>> {
   if (isDirectory(path)) {
     const opened = openBundle(path);
-    return opened.ok ? readBundleInput(opened.bundle) : opened;
+    return opened.ok ? collectBundleFiles(opened.bundle) : opened;
   }
   const file = await readInputText(path, bundleInput);
   if (!file.ok) return file;
@@ -53,7 +53,7 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
  * Collects a bundle's files for comparison. Files that SHA256SUMS does not list are included, because an operator could
  * run an extra script by mistake.
  */
-function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
+function collectBundleFiles(bundle: OpenBundle): Result<{ input: DiffInput }> {
   const { directory, scan, absent } = bundle;
   const [planPath = 'plan.json'] = listPlanJsonPaths(scan.texts.keys());
   const plan = tryParseJson(scan.texts.get(planPath) ?? '');

@@ -17,7 +17,7 @@ import { abbreviateList } from './summary.ts';
 export interface DiffSummary {
   /** One line for each changed setting, followed by indented lines with its effects. */
   readonly inventory: readonly string[];
-  /** Names the bundles (`old`, `new`) whose code differs from what this release generates from their plan.json. */
+  /** Lists the bundles (`old`, `new` or both) whose code is not what this release generates from their plan.json. */
   readonly foreign: readonly string[];
 }
 
@@ -81,8 +81,8 @@ function describeInventoryChanges(old: InventoryText, now: InventoryText): reado
 const formatEffect = ({ text, isWarning }: Consequence) => (isWarning ? `Warning: ${text}` : text);
 
 /**
- * Lists the warnings for the whole inventory. The changed settings alone are not enough, because one change can cause a
- * warning elsewhere. Removing the only off-host backup destination is an example.
+ * Lists the warnings for the whole inventory, and not only for the changed settings. One change can cause a warning
+ * about other settings, as when the only off-host backup destination is removed.
  */
 function listWarnings(inventory: InventoryText): readonly string[] {
   const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
@@ -120,8 +120,8 @@ function describeQuorumChange(old: InventoryText, now: InventoryText): readonly 
 }
 
 /**
- * Says whether the placement of servers in zones has become safer or less safe. It counts the zones that quorum cannot
- * survive without. Their names are ignored, so renaming a zone makes no difference.
+ * Says whether the placement of servers in zones has become safer or less safe. It compares the number of zones whose
+ * failure would cost quorum, so renaming a zone makes no difference.
  */
 function describeZoneChange(old: InventoryText, now: InventoryText): readonly string[] {
   const [before, after] = [listZonesNeededForQuorum(old), listZonesNeededForQuorum(now)];
@@ -143,7 +143,7 @@ function describeZoneChange(old: InventoryText, now: InventoryText): readonly st
   return [`${trend}: ${describe(after)}`, `  Before this change, ${earlier}.`];
 }
 
-/** Returns each zone that would take quorum with it if it failed. Returns null if the inventory's zones do not tell. */
+/** Lists the zones whose failure would cost quorum. Returns null if the inventory gives too few zones to tell. */
 function listZonesNeededForQuorum({ hosts }: InventoryText): readonly string[] | null {
   const losses = assessZonesWithAllHostsUp(hosts);
   const fatal = losses.filter(({ verdict }) => verdict === 'lost').map(({ zone }) => zone);

@@ -45,11 +45,14 @@ export interface Change {
 /** All differences between two bundles. */
 export interface Difference {
   readonly same: boolean;
-  /** The hosts whose scripts are not compared, because one of the bundles comes from another host's archive. */
+  /**
+   * The hosts whose scripts are not compared. A bundle that was unpacked from one host's archive lacks the scripts of
+   * all other hosts.
+   */
   readonly absent: readonly string[];
   /**
-   * The changes to hosts that only the new bundle's scripts can make. Empty if the old scripts do not list their
-   * changes.
+   * What the new bundle's scripts can change on a host, but the old bundle's could not. Empty if the old scripts do not
+   * list their changes.
    */
   readonly newChanges: readonly NewChange[];
   /** The differences between the scripts' lists of declared changes. */
@@ -97,7 +100,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
     absent.has(getScriptHost(path) ?? parseOldScriptName(path)?.host ?? '')
       ? null
       : (scripts.get(path)?.() ?? null);
-  const pairs = pairScripts(old, now);
+  const pairs = pairOldAndNewScripts(old, now);
   const renamed = pairs.filter(({ oldPath, path }) => oldPath !== path);
   const unlisted: string[] = [];
   for (const { oldPath, path } of pairs) {
@@ -122,7 +125,9 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
   const listChangesIn = (part: Part) =>
     [...found.values()]
       .filter((edit) => edit.part === part)
-      .map(({ name, scripts, before, after }) => labelChange({ name, scripts, before, after }));
+      .map(({ name, scripts, before, after }) =>
+        labelAsAddedRemovedOrChanged({ name, scripts, before, after }),
+      );
   const difference = {
     changes: listChangesIn('changes'),
     values: values.map(({ change: value, ...places }) => ({
@@ -134,7 +139,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
     })),
     scripts: listChangesIn('scripts'),
     renamed: renamed.map(({ oldPath, path }) =>
-      labelChange({ name: path, scripts: [path], before: oldPath, after: path }),
+      labelAsAddedRemovedOrChanged({ name: path, scripts: [path], before: oldPath, after: path }),
     ),
     steps: listChangesIn('steps'),
     guards: listChangesIn('guards'),
@@ -142,7 +147,7 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
     commands: listChangesIn('commands'),
     functions: listChangesIn('functions'),
     lines: listChangesIn('lines'),
-    files: diffOtherFiles(old, now),
+    files: diffNonScriptFiles(old, now),
   };
   const same = Object.values(difference).every((list) => list.length === 0);
   function* readScripts(side: DiffInput) {
@@ -157,9 +162,9 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
 }
 
 /**
- * Returns a function that predicts how a text from the old bundle could read in the new bundle. It lists the text with
- * every combination of old values replaced by new ones, including none. All combinations are needed because a value,
- * such as a port, may have changed on only some hosts.
+ * Returns a function that updates a text from the old bundle with the values that have changed in plan.json. A value,
+ * such as a port, may have changed on only some hosts. The function therefore returns one variant of the text for every
+ * combination of changes, including the unchanged text.
  */
 function createValueUpdater(values: readonly ValueChange[]) {
   return (text: string): readonly string[] => {
@@ -179,10 +184,10 @@ interface ScriptPair {
 }
 
 /**
- * Pairs each new script with its old version. That is the old script at the same path, or the equivalent script under
- * an earlier release's name. An added or removed script is paired with its own path.
+ * Pairs each new script with its old version, which has the same path or the name that an earlier release used. For an
+ * added or removed script, both paths of the pair are the same.
  */
-function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
+function pairOldAndNewScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   const predecessors = new Map<string, string>();
   for (const path of old.scripts.keys()) {
     const earlier = parseOldScriptName(path);
@@ -200,12 +205,12 @@ function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   return [...pairs, ...removed].sort((a, b) => compareText(a.path, b.path));
 }
 
-function labelChange(given: Omit<Change, 'what'>): Change {
+function labelAsAddedRemovedOrChanged(given: Omit<Change, 'what'>): Change {
   const what = given.before === null ? 'added' : given.after === null ? 'removed' : 'changed';
   return { what, ...given };
 }
 
-function diffOtherFiles(old: DiffInput, now: DiffInput): readonly Change[] {
+function diffNonScriptFiles(old: DiffInput, now: DiffInput): readonly Change[] {
   const { files: before } = old;
   const { files: after } = now;
   if (before === null || after === null) return [];
@@ -214,7 +219,7 @@ function diffOtherFiles(old: DiffInput, now: DiffInput): readonly Change[] {
     .filter((path) => before.get(path) !== after.get(path))
     .map((name) => {
       const texts = { before: before.get(name) ?? null, after: after.get(name) ?? null };
-      return labelChange({ name, scripts: [], ...texts });
+      return labelAsAddedRemovedOrChanged({ name, scripts: [], ...texts });
     });
 }
 
@@ -225,7 +230,7 @@ function listKeysOfBoth(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, 
 /** Whether a changed value in plan.json accounts for this difference in a script. */
 function isCauseOfEdit({ name, before, after }: ValueChange, edit: ScriptEdit): boolean {
   if (edit.before === null || edit.after === null) return false;
-  // If a host was added or removed, that accounts for an array that has gained or lost only this host's entry.
+  // An added or removed host explains an edit of a bash array, if only that host's entry has appeared or disappeared.
   if (before === null || after === null) {
     const [shorter, longer] =
       before === null ? [edit.before, edit.after] : [edit.after, edit.before];
@@ -287,7 +292,7 @@ function diffCode(path: string, old: string | null, now: string | null): readonl
       ? []
       : [{ part: 'functions', name, before: a ? sha256(a) : null, after: b ? sha256(b) : null }];
   });
-  // If the two scripts have different formats, every line differs, so report that once instead of listing the lines.
+  // If two releases lay the script out differently, every line differs. Report that once instead of listing the lines.
   const [oldMarker, newMarker] = [before, after].map(({ runtime }) => /\w+/u.exec(runtime)?.[0]);
   if (oldMarker !== newMarker) {
     return [

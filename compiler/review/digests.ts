@@ -21,7 +21,7 @@ export interface NamedDigest {
   readonly sha256: string;
   /**
    * A digest that stays the same when the inventory is edited. For an unmodified script of this release, it leaves out
-   * the inventory's values. Each setting and host has a digest of its own instead.
+   * the inventory's values. Those values are reviewed separately: each setting and each host has a digest of its own.
    */
   readonly comparable: string;
   readonly name: string;
@@ -51,10 +51,10 @@ export function readExecutable(bundle: OpenBundle, path: string): string | null 
 }
 
 /**
- * Lists the digests that a review records. There is one for each script's own code, other executable file, shared
- * function, setting and host.
+ * Lists the digests that `plan review --digests` records. Each of these gets a digest: a script's own code, any other
+ * executable file, a shared function, a setting and a host.
  */
-export function listDigests(
+export function listReviewDigests(
   bundle: OpenBundle,
   sharedCode: readonly SharedCode[],
 ): readonly NamedDigest[] {
@@ -64,11 +64,11 @@ export function listDigests(
   const files = [...bundle.sums].flatMap(([path, sum]) => {
     const text = readExecutable(bundle, path);
     if (text === null) return [];
-    const code = getOwnCode(text);
+    const code = getScriptWithoutSharedCode(text);
     const isGenerated = generated?.get(path) === bundle.scan.files.get(path)?.sha256;
     const digestCode = () =>
       isGenerated
-        ? sha256(getOwnCode(removeValues(text)))
+        ? sha256(getScriptWithoutSharedCode(removeValues(text)))
         : digestCodeAsOldReleases(code, inventory);
     return {
       sha256: text === '' ? sum : sha256(code),
@@ -104,10 +104,11 @@ export function listDigests(
 }
 
 /** Returns a script without its shared functions, which have digests of their own. */
-function getOwnCode(text: string): string {
+function getScriptWithoutSharedCode(text: string): string {
   const { main, functions } = splitScript(text);
   if (isRecoveryScript(text)) return main;
-  // In earlier releases, a script such as triage.sh had no module headings, and its digest covered the whole file.
+  // In earlier releases, a script such as triage.sh had no headings above its library functions, and its digest covered
+  // the whole file. Return such a script whole, so that its digest stays the same.
   const shared = functions.filter(({ module }) => module !== '');
   return shared.length === 0 ? text : removeFunctions(text, shared);
 }

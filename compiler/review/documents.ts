@@ -2,7 +2,7 @@
 // which covers the code.
 
 import { render, renderHtml } from '../emit/render.ts';
-import { buildContentSecurityPolicy, convertPage } from '../emit/runbook/page.ts';
+import { buildContentSecurityPolicy, convertPageToHtml } from '../emit/runbook/page.ts';
 import { createScriptEmitter, type EmittedFile } from '../emit/scripts/script.ts';
 import type { Templates } from '../emit/templates.ts';
 import type { Plan } from '../plan/ir.ts';
@@ -40,7 +40,7 @@ export function emitReviewDocuments(
       title,
       style,
       policy: buildContentSecurityPolicy(style),
-      body: { html: convertPage(review) },
+      body: { html: convertPageToHtml(review) },
     }),
     'AUDIT.md': audit,
     'AUDIT.html': emitAuditHtml(title, audit, scripts, parts, templates),

@@ -24,8 +24,8 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
-  // Print both digests of each item: one without the inventory's values, and one of the exact text. A later release can
-  // compute only the second, because it cannot regenerate this release's scripts.
+  // Print two digests of each script: one without the inventory's values, and one of the exact text. A later release
+  // needs the exact digest. It cannot compute the other, because it cannot regenerate this release's scripts.
   return digests
     .filter(
       (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
@@ -184,7 +184,7 @@ function formatUnreviewedItems(
   const changed = subjects.filter((name) => fresh.some(({ subject }) => subject === name));
   const unchanged = subjects.filter((name) => !changed.includes(name));
   const formatGroup = ([item, copies]: readonly [NamedDigest, number]) =>
-    `  ${describeItem(item)}${copies > 0 ? ` (and ${copies} more like it)` : ''}`;
+    `  ${describeUnreviewedItem(item)}${copies > 0 ? ` (and ${copies} more like it)` : ''}`;
   return [
     `New, not in ${knownFile}: ${fresh.length} of ${result.digests.length} items`,
     ...changed.flatMap((name) => [
@@ -195,7 +195,7 @@ function formatUnreviewedItems(
   ];
 }
 
-function describeItem({ name, lines, scripts, value }: NamedDigest): string {
+function describeUnreviewedItem({ name, lines, scripts, value }: NamedDigest): string {
   if (value !== undefined) return `${name}: ${value}`;
   if (lines === 0) return name;
   const label =

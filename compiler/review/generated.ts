@@ -1,4 +1,4 @@
-// Tells which files of a bundle are exactly what this release generates from the bundle's plan.json.
+// Regenerates a bundle's scripts from its plan.json, so that callers can tell which files are unmodified.
 
 import { emitExecutables } from '../emit/executables.ts';
 import { loadTemplates } from '../emit/templates.ts';

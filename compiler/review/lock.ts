@@ -1,6 +1,6 @@
-// Writes bundle.lock, which a team commits next to the inventory. It lists each inventory value. For each kind of
-// script, it has a digest and the changes that the script can make. Its diff therefore shows everything that a new
-// bundle does differently.
+// Writes bundle.lock, which a team commits next to the inventory. The file lists each inventory value. For each kind of
+// script, it has a digest and the changes that the script can make. A diff of the file therefore shows everything that
+// a new bundle does differently.
 
 import { digestFilesExceptLock, type ManifestEntry } from '../bundle/manifest.ts';
 import { formatChangeList } from '../emit/changes/list.ts';

@@ -1,4 +1,4 @@
-// Finds the changes to hosts that a new bundle can make, but the old bundle could not.
+// Finds what a new bundle can change on a host that the old bundle could not.
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 import { describeChange, describeCommand } from './diff-changes.ts';
@@ -13,16 +13,16 @@ export interface NewChange {
 type Scripts = Iterable<readonly [string, string]>;
 
 /**
- * Lists the changes to hosts that only the new scripts can make. A change that has just moved to another script or step
- * is not new. Neither is a command that differs only in an inventory value, such as an address. To detect those, the
- * callback `updateValues` rewrites an old command with the new values.
+ * Lists what the new scripts can change on a host that the old scripts could not. A change is not new if it has merely
+ * moved to another script or step. It is not new either if only an inventory value differs, such as an address. To
+ * detect that case, the callback `updateValues` rewrites an old command with the new values.
  */
 export function findNewChanges(
   old: Scripts,
   now: Scripts,
   updateValues: (command: string) => readonly string[],
 ): readonly NewChange[] {
-  const known = indexByCommand(old, updateValues);
+  const known = indexChangesByCommand(old, updateValues);
   const found = new Map<string, Set<string>>();
   for (const [path, script] of now) {
     for (const change of readChanges(script)) {
@@ -35,7 +35,10 @@ export function findNewChanges(
   return [...found].map(([text, scripts]) => ({ text, scripts: [...scripts].sort() }));
 }
 
-function indexByCommand(scripts: Scripts, updateValues: (command: string) => readonly string[]) {
+function indexChangesByCommand(
+  scripts: Scripts,
+  updateValues: (command: string) => readonly string[],
+) {
   const distinct = new Map<string, Change>();
   for (const [, script] of scripts) {
     for (const change of readChanges(script)) distinct.set(describeChange(change), change);
@@ -50,8 +53,8 @@ function indexByCommand(scripts: Scripts, updateValues: (command: string) => rea
 }
 
 /**
- * Parses a script's list of changes. Only the header is passed on, which skips the slow search for line numbers that
- * are not needed here.
+ * Parses the list of changes in a script's header. The parser gets only the header, so that it does not spend time
+ * looking up line numbers in the code.
  */
 function readChanges(script: string): readonly Change[] {
   return readChangeList(script.slice(0, script.indexOf('\n\n') + 2)) ?? [];
@@ -63,7 +66,7 @@ function hideVariableNames(command: string): string {
 }
 
 /**
- * Whether the old bundle could already make this change, given two changes with the same command. It could not if the
+ * Whether the old bundle could already make the new change. Both changes have the same command. The answer is no if the
  * command has become irreversible, or no longer requires an option. Other conditions are ignored, because they are free
  * text that varies between scripts.
  */

@@ -7,7 +7,11 @@ import { createDiagnosticFactory, type Diagnostic } from '../diagnostics/diagnos
 import { fail, type Result } from '../diagnostics/result.ts';
 import { isRecoveryScript } from '../emit/parts.ts';
 import { readBundleText } from '../io/read.ts';
-import { type CheckedBundle, checkIntegrity, describeFinding } from '../pack/integrity.ts';
+import {
+  type CheckedBundle,
+  checkBundleIntegrity,
+  describeBundleProblem,
+} from '../pack/integrity.ts';
 import { type BundleScan, scanDirectory } from '../pack/scan.ts';
 
 /**
@@ -24,7 +28,7 @@ export function openBundle(directory: string): Result<{ bundle: OpenBundle }> {
     return fail(problem('REV001', directory, `there is no ${manifestName} in ${directory}`));
   }
   const scan = scanDirectory(directory);
-  const checked = checkIntegrity(directory, scan);
+  const checked = checkBundleIntegrity(directory, scan);
   if (checked.ok) return { ok: true, bundle: { ...checked.bundle, directory, scan } };
   return fail(
     ...checked.diagnostics.map((found) =>
@@ -56,7 +60,7 @@ export function describeFindings({ findings }: OpenBundle): readonly Diagnostic[
   return findings.flatMap((finding) => {
     const { kind, path, what } = finding;
     if (kind === 'mode') return [];
-    if (kind === 'copy') return describeFinding(finding, path);
+    if (kind === 'copy') return describeBundleProblem(finding, path);
     return problem(kind === 'extra' ? 'REV003' : 'REV002', path, what);
   });
 }

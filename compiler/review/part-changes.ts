@@ -11,7 +11,7 @@ interface ScriptChange extends Change {
  * its condition covers every occurrence.
  */
 export function mergeChanges(changes: readonly ScriptChange[]) {
-  const merged = [...Map.groupBy(changes, identify).values()].map((occurrences) => ({
+  const merged = [...Map.groupBy(changes, getChangeKey).values()].map((occurrences) => ({
     ...(occurrences[0] as ScriptChange),
     condition: mergeConditions(occurrences),
   }));
@@ -24,13 +24,13 @@ export function mergeChanges(changes: readonly ScriptChange[]) {
  * Returns a key by which duplicates of a change are recognized. The same variable is written as `$name` if a dry run
  * knows its value, and otherwise as `<name>`. The key uses `<name>` for both.
  */
-export function identify({ place, command }: Pick<Change, 'place' | 'command'>): string {
+export function getChangeKey({ place, command }: Pick<Change, 'place' | 'command'>): string {
   return `${place} ${command.replace(/\$([a-z]\w*)/gu, '<$1>')}`;
 }
 
 /**
- * Returns one condition for a change that occurs several times. It consists of the conditions that all occurrences
- * share. If they share none, the innermost condition of each occurrence is joined with "or".
+ * Returns one condition for a change that occurs several times. If the occurrences share conditions, those are joined
+ * with "and". Otherwise, the innermost condition of each occurrence is taken, and these are joined with "or".
  */
 function mergeConditions(occurrences: readonly Change[]): string {
   const paths = occurrences.map(({ step, conditions }) => [

@@ -1,7 +1,11 @@
 // Looks up the functions and commands of a generated script, and finds the functions that a typical recovery runs.
 
 import { extractFunctions } from '../emit/parts.ts';
-import { type Functions, followUsualPath, listConditionalNodes } from '../emit/usual-path.ts';
+import {
+  type Functions,
+  findFunctionsOnUsualPath,
+  listConditionalNodes,
+} from '../emit/usual-path.ts';
 import type { Sections } from './sections.ts';
 
 /** Maps the name of each function in a script to its code. */
@@ -27,6 +31,6 @@ export function findUsualFunctions(
   const functions = indexFunctions(sections);
   // Execution begins in the shared runtime. A script such as recover.sh has no runtime, and begins in its own code.
   const start = functions.get('runtime') ?? sections.main.text;
-  const reached = [...followUsualPath(start, functions, expected)];
+  const reached = [...findFunctionsOnUsualPath(start, functions, expected)];
   return [...new Set([start, ...reached.flatMap((name) => functions.get(name) ?? [])])];
 }

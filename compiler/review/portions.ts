@@ -1,7 +1,7 @@
 // Divides the code of a bundle into portions for an auditor to read. Each function appears in only one portion. Within
 // a portion, the functions are grouped by module, which is their folder in templates/functions/.
 
-import { compareFiles, readFileHeading, readModuleHeading } from '../emit/headings.ts';
+import { compareFilesBashFirst, readFileHeading, readModuleHeading } from '../emit/headings.ts';
 import { listExpectedConditions } from '../emit/usual-path.ts';
 import { sha256 } from '../io/sha256.ts';
 import { findUsualFunctions } from './paths.ts';
@@ -39,12 +39,15 @@ export interface CodeParts {
 export interface PartCode {
   readonly part: ReviewPart;
   /**
-   * The code in this section of the audit that a typical recovery runs. Over all sections, it adds up to the field
-   * `usual` that splitUsualFromOtherCode returns.
+   * The code that this section of the audit lists and that a typical recovery runs. All sections together list the same
+   * code as the field `usual` from splitUsualFromOtherCode.
    */
   readonly usual: CodePart;
   readonly rest: CodePart;
-  /** The other sections of the audit that a reader also needs. They list functions that this section's scripts call. */
+  /**
+   * The other sections of the audit that a reader also needs, because they list functions that this section's scripts
+   * call.
+   */
   readonly borrowsFrom: readonly ReviewPart[];
 }
 
@@ -72,8 +75,8 @@ export function splitUsualFromOtherCode(
 
 /**
  * Assigns each function to one section of the audit, such as promotion or rollback. A function goes to the first
- * section whose scripts call it in a typical recovery. Any other function goes to the first section whose scripts
- * contain it.
+ * section whose scripts call it in a typical recovery. If a typical recovery never calls the function, it goes to the
+ * first section whose scripts contain it.
  */
 export function assignCodeToAuditParts(
   kinds: readonly ScriptKind[],
@@ -127,8 +130,9 @@ function collectFunctionTexts(scripts: readonly LocatedScript[]): ReadonlySet<st
 }
 
 /**
- * Returns the code of the functions that `scripts` call outside their `# Rarely:` branches. A rare branch is followed
- * anyway if any script of the typical recovery expects its condition, such as restoring a backup.
+ * Returns the code of the functions that these scripts call in a typical recovery. That excludes branches marked
+ * `# Rarely:`, with one exception. A rare branch counts if a script of the typical recovery has the same condition in a
+ * `# When:` comment, such as restoring a backup.
  */
 function findUsualCode(
   scripts: readonly LocatedScript[],
@@ -141,8 +145,8 @@ function findUsualCode(
 }
 
 /**
- * Returns a function that builds the next portion of code for an auditor to read. A portion has the given scripts' own
- * code and the given functions. Functions that an earlier portion has are left out.
+ * Returns a function that builds the next portion of code for an auditor to read. Each portion has the given scripts'
+ * own code and the given functions. A function is left out if an earlier portion already has it.
  */
 function createPortionBuilder(all: readonly LocatedScript[]) {
   let remaining = mergeFunctionLists(
@@ -194,7 +198,7 @@ function groupByModule(functions: readonly Piece[]): readonly ModuleCode[] {
     .map((pieces) => ({
       ...readModuleHeading(pieces[0]?.module ?? ''),
       functions: pieces.sort((a, b) =>
-        compareFiles(readFileHeading(a.file), readFileHeading(b.file)),
+        compareFilesBashFirst(readFileHeading(a.file), readFileHeading(b.file)),
       ),
       lines: sumLines(pieces),
       fingerprint: sha256(

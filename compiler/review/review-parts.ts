@@ -43,8 +43,8 @@ function isRecoverScript(path: string): boolean {
 }
 
 /**
- * Returns the section of the audit that lists a script. recover.sh is under "Restoring quorum". The other scripts that
- * plan.json does not list, such as triage.sh, are under "Backups and monitoring".
+ * Returns the section of the audit that lists a script. Scripts that are not in plan.json, such as triage.sh, go under
+ * "Backups and monitoring". The exception is recover.sh, which goes under "Restoring quorum".
  */
 export function getAuditPartOf(path: string): PartName {
   const role = findScriptRole(path);

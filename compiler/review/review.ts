@@ -7,7 +7,7 @@ import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
 import {
-  listDigests,
+  listReviewDigests,
   type NamedDigest,
   readExecutable,
   readKnownDigests,
@@ -45,8 +45,8 @@ export interface ReviewResult {
 }
 
 /**
- * Runs `plan review`. The argument `known` is the path of a file with the digests that have already been reviewed. The
- * exit status is 1 if the bundle has anything that this file does not list.
+ * Runs `plan review`. The argument `known` is the path of a file with the digests of everything that has already been
+ * reviewed. The exit status is 1 if the bundle has any code or setting that is not in that file.
  */
 export async function reviewBundle(
   directory: string,
@@ -58,7 +58,7 @@ export async function reviewBundle(
   if (reviewed?.ok === false) return reportCannotRun(reviewed.diagnostics);
 
   const { bundle } = opened;
-  const plan = readCurrentPlan(bundle);
+  const plan = readPlanUnlessOldBundle(bundle);
   const { kinds, sharedCode } = readScripts(bundle, plan);
   const examples =
     plan === null
@@ -66,7 +66,7 @@ export async function reviewBundle(
       : selectExamples(plan, (host) => !bundle.absent.includes(host));
   const changes = summarizeChanges(examples, (path) => readRecoveryScript(bundle, path));
   const { usual, other } = splitUsualFromOtherCode(kinds, changes);
-  const digests = listDigests(bundle, sharedCode);
+  const digests = listReviewDigests(bundle, sharedCode);
   const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests);
   const diagnostics = describeFindings(bundle);
   return {
@@ -85,7 +85,7 @@ export async function reviewBundle(
   };
 }
 
-function readCurrentPlan({ isEarlier, scan }: OpenBundle): Plan | null {
+function readPlanUnlessOldBundle({ isEarlier, scan }: OpenBundle): Plan | null {
   const read = isEarlier ? null : readPlan(scan.texts.get('plan.json') ?? '', 'plan.json');
   return read?.ok ? read.plan : null;
 }
@@ -96,8 +96,8 @@ const utilities = [
 ];
 
 /**
- * Reads a bundle's scripts in the order in which the compiler generated them. A shared function counts where it first
- * appears, so only this order gives the same line counts as the audit.
+ * Reads a bundle's scripts in the order in which the compiler generated them. A shared function's lines are counted in
+ * the first script that has it. Any other order would therefore give different line counts from AUDIT.md.
  */
 function readScripts(bundle: OpenBundle, plan: Plan | null) {
   const planned =

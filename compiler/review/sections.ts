@@ -17,8 +17,8 @@ export interface Sections {
 export function locateSections(script: string): Sections {
   let [offset, line] = [0, 1];
   /**
-   * Finds the line numbers of a section. It must be called in the script's order, because each search continues from
-   * the previous one.
+   * Finds the line numbers of a section. Each search continues where the previous one ended, so sections must be passed
+   * in the order in which they appear in the script.
    */
   const locate = ({
     name,

@@ -3,7 +3,12 @@
 
 import type { Word } from 'unbash';
 import { type Change, readChangeList } from '../emit/changes/list.ts';
-import { type Constants, evaluateWord, expandText, type Scope } from '../emit/changes/scope.ts';
+import {
+  type Constants,
+  evaluateWord,
+  expandVariablesInComment,
+  type Scope,
+} from '../emit/changes/scope.ts';
 import type { Functions } from '../emit/usual-path.ts';
 import { indexFunctions, listCommands } from './paths.ts';
 import { locateSections } from './sections.ts';
@@ -38,7 +43,7 @@ function listStepsInFunction(
       return {
         title: formatStepTitle(title, scope).replace(/^(?:\d\.\d[a-f]?,? )+/u, ''),
         condition: conditions
-          .map(({ text }) => expandText(text, scope) ?? text)
+          .map(({ text }) => expandVariablesInComment(text, scope) ?? text)
           .join(', and ')
           .replace('$RECOVERY_HOST', 'the recovery host'),
         isRare: conditions.some(({ isRare }) => isRare),

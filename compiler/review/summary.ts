@@ -58,8 +58,8 @@ export function selectExamples(
     const all = plan.scripts.filter(
       (script) => script.role === role && (script.host === null || isPresent(script.host)),
     );
-    // Prefer the copy that is likely to run. That is the recovery host's copy of a script that restores quorum, and
-    // another host's copy of a script that rejoins a host.
+    // Each host has its own copy of some scripts, so prefer a copy that is likely to run. For a script that restores
+    // quorum, that is the recovery host's copy. For a script that rejoins a host, it is any other host's copy.
     const isLikely = ({ host }: Script) =>
       (host === first) === (jobs[role].runsOn === 'recovery host');
     const script = all.find(({ path }) => expected.has(path)) ?? all.find(isLikely) ?? all[0];
@@ -70,8 +70,11 @@ export function selectExamples(
 }
 
 /**
- * Divides the example scripts' changes into three groups: typical, rare, and those of scripts that a typical recovery
- * does not run. Skips a script that cannot be read, or that has no list of changes.
+ * Divides the changes of the example scripts into three groups:
+ * - the changes that a typical recovery makes
+ * - the rare changes of the scripts that a typical recovery runs
+ * - the changes of all other scripts
+ * Skips a script that cannot be read, or that has no list of changes.
  */
 export function summarizeChanges(
   examples: readonly Example[],
@@ -92,7 +95,7 @@ export function summarizeChanges(
         path,
         title: summarizeScript(text).title,
         similar,
-        changes: flattenAndDeduplicate(changes),
+        changes: joinConditionsAndDeduplicate(changes),
       };
     };
     return {
@@ -111,7 +114,7 @@ export function summarizeChanges(
 }
 
 /** Joins each change's conditions into one text, and removes duplicate changes. */
-function flattenAndDeduplicate(changes: readonly Change[]): readonly SummaryChange[] {
+function joinConditionsAndDeduplicate(changes: readonly Change[]): readonly SummaryChange[] {
   const distinct = new Map<string, SummaryChange>();
   for (const { step, conditions, ...change } of changes) {
     const texts = new Set([...step.conditions, ...conditions].map(({ text }) => text));

@@ -13,7 +13,10 @@ export interface ValueChange {
   readonly after: string | null;
 }
 
-/** Every host gets this extra value, so that an added or removed host shows up as a changed value. */
+/**
+ * A dummy value that is added to every host before two plan.json files are compared. An added or removed host then
+ * shows up as a changed value.
+ */
 export const hostPresence = 'in the cluster';
 
 /**
@@ -58,7 +61,7 @@ function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   }
   if (typeof rest.runDigest === 'string') values.set('run digest', [rest.runDigest.slice(0, 12)]);
   for (const key of ['format', 'compiler', 'name']) {
-    if (key in rest) values.set(`plan ${key}`, [scalar(rest[key])]);
+    if (key in rest) values.set(`plan ${key}`, [formatJsonValue(rest[key])]);
   }
   return values;
 }
@@ -71,15 +74,15 @@ function addFlattenedFields(
 ): void {
   for (const [key, value] of Object.entries(given)) {
     if (Array.isArray(value)) {
-      values.set(`${prefix}${key === 'addresses' ? 'address' : key}`, value.map(scalar));
+      values.set(`${prefix}${key === 'addresses' ? 'address' : key}`, value.map(formatJsonValue));
     } else if (typeof value === 'object' && value !== null) {
       addFlattenedFields(values, `${prefix}${key}.`, asRecord(value));
     } else {
-      values.set(`${prefix}${key}`, [scalar(value)]);
+      values.set(`${prefix}${key}`, [formatJsonValue(value)]);
     }
   }
 }
 
-function scalar(value: unknown): string {
+function formatJsonValue(value: unknown): string {
   return value === null ? 'none' : typeof value === 'string' ? value : JSON.stringify(value);
 }

@@ -24,14 +24,14 @@ const always =
   () =>
     consequence;
 /** Describes a setting that must agree with the real cluster, because the scripts check it. */
-const mustMatch = (what: string) =>
+const describeAsMustMatchCluster = (what: string) =>
   always(note(`It must be ${what}, or the scripts refuse to run.`));
 const noEffect = always(note('No script depends on this setting.'));
 const usual = recoveryObject.parse({});
 
 /**
- * Describes the effect of each setting when it differs from its default. A test requires an entry here for every key of
- * the inventory, or for the key's parent object.
+ * Maps each setting to a description of its effect, which applies when the setting differs from its default. A test
+ * checks that every key of the inventory has an entry here, either directly or through its parent object.
  */
 export const consequences: Readonly<Record<string, Describe>> = {
   $schema: noEffect,
@@ -44,23 +44,25 @@ export const consequences: Readonly<Record<string, Describe>> = {
   orchestrator: always(
     note('Lost hosts start at boot with their old data, so power them on one at a time.'),
   ),
-  'swarm.stack': mustMatch('the name of the deployed stack'),
+  'swarm.stack': describeAsMustMatchCluster('the name of the deployed stack'),
   'swarm.stackFile': always(
     note('Backups contain this file, and a new Swarm deploys it. Keep it current on every server.'),
   ),
-  'swarm.dockerSocket': mustMatch("Docker's socket on every host"),
-  systemd: mustMatch('what the Control Plane uses on every host'),
+  'swarm.dockerSocket': describeAsMustMatchCluster("Docker's socket on every host"),
+  systemd: describeAsMustMatchCluster('what the Control Plane uses on every host'),
   api: always(
     note(
       'The scripts call the API over TLS. Every host needs these files, and backups contain them.',
     ),
   ),
-  'hosts[].id': mustMatch("the Control Plane's host ID"),
-  'hosts[].addresses': mustMatch("the machine's addresses, starting with the one that etcd uses"),
+  'hosts[].id': describeAsMustMatchCluster("the Control Plane's host ID"),
+  'hosts[].addresses': describeAsMustMatchCluster(
+    "the machine's addresses, starting with the one that etcd uses",
+  ),
   'hosts[].mode': always(note('It decides whether the host counts for quorum.')),
-  'hosts[].dataDirectory': mustMatch("the Control Plane's data directory"),
-  'hosts[].ports': mustMatch("the Control Plane's port"),
-  'hosts[].service': mustMatch("the Control Plane's service"),
+  'hosts[].dataDirectory': describeAsMustMatchCluster("the Control Plane's data directory"),
+  'hosts[].ports': describeAsMustMatchCluster("the Control Plane's port"),
+  'hosts[].service': describeAsMustMatchCluster("the Control Plane's service"),
   'hosts[].machineId': always(
     note('The scripts refuse to run on any other machine, except for a replacement.'),
   ),

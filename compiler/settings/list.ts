@@ -47,7 +47,7 @@ export function readInventory(plan: unknown): InventoryText | null {
  */
 export function listSettings(inventory: InventoryText): readonly Setting[] {
   const { hosts, ...shared } = inventory;
-  const { hosts: hostDefaults, ...defaults } = buildDefaults(inventory);
+  const { hosts: hostDefaults, ...defaults } = buildDefaultSettings(inventory);
   return [
     ...pairWithDefaults(shared, defaults, '', null),
     ...hosts.flatMap((host, index) =>
@@ -56,7 +56,7 @@ export function listSettings(inventory: InventoryText): readonly Setting[] {
   ];
 }
 
-function buildDefaults({ cluster, orchestrator, swarm, systemd, hosts }: InventoryText) {
+function buildDefaultSettings({ cluster, orchestrator, swarm, systemd, hosts }: InventoryText) {
   const keepRequiredFields = ({ id, addresses, mode }: HostText) => ({
     id,
     addresses,

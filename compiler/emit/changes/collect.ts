@@ -9,7 +9,13 @@ import { type BashFunction, parseFunctions } from '../../bash/functions.ts';
 import { type Comment, flatten, type Outline } from '../../bash/syntax.ts';
 import { memoize } from '../../text/memoize.ts';
 import type { Condition, DeclaredChange } from './list.ts';
-import { type Constants, evaluateWord, expandText, type Scope, type Value } from './scope.ts';
+import {
+  type Constants,
+  evaluateWord,
+  expandVariablesInComment,
+  type Scope,
+  type Value,
+} from './scope.ts';
 
 export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\))?$/u;
 const conditionPattern = /^(When|Rarely): (.*)$/u;
@@ -20,7 +26,10 @@ const conditionPattern = /^(When|Rarely): (.*)$/u;
  */
 const takesVariableNames = /^(?:declare|local|mapfile|read|unset)$/u;
 
-/** A script's library functions that declare a change to a host, or that call such a function, by name. */
+/**
+ * Maps a name to each library function that can change a host. Such a function declares a change in a comment, or calls
+ * a function that does.
+ */
 export type ChangingFunctions = ReadonlyMap<string, BashFunction>;
 
 /** Returns the functions that declare a change to a host, and all of their direct and indirect callers. */
@@ -48,7 +57,7 @@ const indexOwnFunctions = memoize(
 
 type Predicate = (word: string) => boolean;
 
-/** The chain of calls and conditions through which the script reaches a statement. */
+/** The function calls and conditions that lead to one statement of a script. */
 interface Path {
   readonly scope: Scope;
   readonly callers: readonly string[];
@@ -58,20 +67,23 @@ interface Path {
   readonly conditions: readonly Condition[];
 }
 
-/** Returns the declared changes that the script's `preflight` and `apply` can reach, in the order of execution. */
+/**
+ * Lists the changes that a script can make, in the order of execution. It follows all calls from the bash functions
+ * `preflight` and `apply`, and reads their `# Change:` and `# Irreversible:` comments.
+ */
 export function collectChanges({ main, library, constants }: Source): DeclaredChange[] {
   const own = indexOwnFunctions(main);
   const isFunction = (word: string) => own.has(word) || library.has(word);
   const changes: DeclaredChange[] = [];
 
-  function followCall(
+  function collectFromFunction(
     name: string,
     parameters: readonly Value[],
     path: Omit<Path, 'scope' | 'definition'>,
   ) {
     const definition = own.get(name) ?? library.get(name);
     if (definition === undefined || path.callers.includes(name)) return;
-    visit(definition.outline, {
+    collectFromSyntaxNode(definition.outline, {
       ...path,
       scope: { constants, parameters, variables: new Map(), isApply: name === 'apply' },
       callers: [...path.callers, name],
@@ -79,10 +91,10 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
     });
   }
 
-  function visit(node: Outline, outer: Path): void {
+  function collectFromSyntaxNode(node: Outline, outer: Path): void {
     let path = outer;
     if ((node.kind === 'function' || node.kind === 'statement') && node.comments.length > 0) {
-      path = addConditions(path, node.comments);
+      path = addDeclaredConditions(path, node.comments);
       changes.push(...readDeclaredChanges(node, path, isFunction));
     } else if (node.kind === 'loop') {
       const values = node.words.map((word) => evaluateWord(word, path.scope));
@@ -97,14 +109,14 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
         const parameters = node.words
           .slice(index + 1)
           .map((word) => evaluateWord(word, path.scope));
-        followCall(text, parameters, enterStep(path, node, isFunction));
+        collectFromFunction(text, parameters, enterStepIfCalled(path, node, isFunction));
       }
     }
-    for (const child of node.children) visit(child, path);
+    for (const child of node.children) collectFromSyntaxNode(child, path);
   }
 
   for (const name of ['preflight', 'apply']) {
-    followCall(name, [], { callers: [], step: { name, conditions: [] }, conditions: [] });
+    collectFromFunction(name, [], { callers: [], step: { name, conditions: [] }, conditions: [] });
   }
   return changes;
 }
@@ -115,18 +127,22 @@ export function readCondition({ text }: Comment): readonly Condition[] {
   return condition === undefined ? [] : [{ text: condition, isRare: kind === 'Rarely' }];
 }
 
-function addConditions(path: Path, comments: readonly Comment[]): Path {
+function addDeclaredConditions(path: Path, comments: readonly Comment[]): Path {
   const added = comments
     .flatMap(readCondition)
-    .map(({ text, isRare }) => ({ text: expandText(text, path.scope) ?? text, isRare }));
+    .map(({ text, isRare }) => ({
+      text: expandVariablesInComment(text, path.scope) ?? text,
+      isRare,
+    }));
   return added.length === 0 ? path : { ...path, conditions: [...path.conditions, ...added] };
 }
 
 /**
- * Starts a new step if the command is a call of `step`. The conditions collected so far decide whether the step runs at
- * all. A dry run evaluates them, so they are stored apart from the conditions inside the step.
+ * If the command calls the bash function `step`, records that the following changes belong to a new step. The
+ * conditions collected so far decide whether that step runs at all. They are kept apart from the conditions inside the
+ * step, because a dry run evaluates only the former.
  */
-function enterStep(path: Path, node: Outline, isFunction: Predicate): Path {
+function enterStepIfCalled(path: Path, node: Outline, isFunction: Predicate): Path {
   if (node.kind !== 'command' || node.words[0]?.text !== 'step') return path;
   // A step is named after the last function on its command line. The first function may be a wrapper that several steps
   // share, such as start_job.
@@ -143,15 +159,16 @@ function readDeclaredChanges(
 ): readonly DeclaredChange[] {
   return node.comments.flatMap(({ text, line }) => {
     const [, kind, declared, note = ''] = declarationPattern.exec(text) ?? [];
-    const command = declared === undefined ? undefined : expandText(declared, outer.scope);
+    const command =
+      declared === undefined ? undefined : expandVariablesInComment(declared, outer.scope);
     if (command === undefined) return [];
     // If a `# Change:` comment is directly above a call of `step`, the change belongs to that step.
     const [path = outer] = flatten(node.children)
-      .map((child) => enterStep(outer, child, isFunction))
+      .map((child) => enterStepIfCalled(outer, child, isFunction))
       .filter((inner) => inner !== outer);
     return {
       command,
-      note: expandText(note, path.scope) ?? '',
+      note: expandVariablesInComment(note, path.scope) ?? '',
       isIrreversible: kind === 'Irreversible',
       place: `${path.definition.name}:${line - path.definition.line + 1}`,
       step: path.step,

@@ -1,5 +1,5 @@
-// Formats the changes that a script can make, in two forms: a table for its dry run, and a list for its header. `plan
-// review` parses the list in the header, so that it also works on bundles of other releases.
+// Formats the changes that a script can make, in two forms: a table for its dry run, and a list for its header.
+// `plan review` reads the changes from the header, and so also works on bundles of other releases.
 
 import { upgradeChangeList } from '../../earlier/scripts.ts';
 
@@ -22,9 +22,11 @@ export interface DeclaredChange {
    * other functions do not affect it.
    */
   readonly place: string;
-  /** The function that the step calls, and the conditions for running the step. */
+  /**
+   * The step of the script that makes this change: the name of its bash function, and the conditions for running it.
+   */
   readonly step: { readonly name: string; readonly conditions: readonly Condition[] };
-  /** The conditions within the step. */
+  /** The further conditions that must hold, once the step is running, for this change to be made. */
   readonly conditions: readonly Condition[];
 }
 
@@ -38,7 +40,10 @@ export function isRare({ step, conditions }: DeclaredChange): boolean {
   return [...step.conditions, ...conditions].some((condition) => condition.isRare);
 }
 
-/** Returns the text that follows "Cannot be undone:", or an empty string if every change can be undone. */
+/**
+ * Describes a script's irreversible changes, for the line "Cannot be undone:" in its header. Returns an empty string if
+ * every change can be undone.
+ */
 export function describeIrreversible(changes: readonly DeclaredChange[]): string {
   const irreversible = changes.filter(({ isIrreversible }) => isIrreversible);
   const usual = irreversible
@@ -54,15 +59,15 @@ export function describeIrreversible(changes: readonly DeclaredChange[]): string
 }
 
 /**
- * Groups the changes by step, and leaves out duplicates. A step that runs under different conditions gets a group for
- * each.
+ * Groups the changes by step, and leaves out duplicates. If a script calls the same step under different conditions,
+ * each call gets its own group.
  */
 function groupByStep(changes: readonly DeclaredChange[]) {
   const steps = new Map<string, readonly DeclaredChange[]>();
   for (const change of changes) {
     const heading = `${change.step.name}:${formatConditions(change.step.conditions)}`;
     const listed = steps.get(heading) ?? [];
-    if (!listed.some((other) => makesRedundant(other, change)))
+    if (!listed.some((other) => isSecondChangeRedundant(other, change)))
       steps.set(heading, [...listed, change]);
   }
   return [...steps];
@@ -107,10 +112,10 @@ export function formatChangeTable(changes: readonly DeclaredChange[]): readonly 
 }
 
 /**
- * Whether the change `other` need not be listed, because the change `listed` is the same command and runs whenever
- * `other` does.
+ * Whether the second change is a duplicate that can be left out of the list. It is if the first change has the same
+ * command, and is made whenever the second is.
  */
-function makesRedundant(listed: DeclaredChange, other: DeclaredChange): boolean {
+function isSecondChangeRedundant(listed: DeclaredChange, other: DeclaredChange): boolean {
   const isShared = ({ text }: Condition) => other.conditions.some((each) => each.text === text);
   return listed.place === other.place && listed.command === other.command
     ? listed.conditions.every(isShared)
@@ -136,7 +141,7 @@ export function readChangeList(script: string): readonly Change[] | undefined {
   const header = script.slice(0, script.indexOf('\n\n'));
   const start = header.indexOf('\n# Changes, by step');
   if (start < 0) return undefined;
-  const locate = createLocator(script);
+  const locate = createLineNumberFinder(script);
   const changes: Change[] = [];
   let step: Change['step'] = { name: '', conditions: [] };
   for (const text of upgradeChangeList(header.slice(start)).split('\n')) {
@@ -161,7 +166,7 @@ export function readChangeList(script: string): readonly Change[] | undefined {
  * Returns a function that converts `FUNCTION:LINE` into a line number of the script. An unknown function gives 0. The
  * special form `script:LINE` counts from the top of the script.
  */
-export function createLocator(script: string): (place: string) => number {
+export function createLineNumberFinder(script: string): (place: string) => number {
   const linesBefore = new Map([['script', 0]]);
   let commentStart = 0;
   for (const [index, line] of script.split('\n').entries()) {
@@ -184,7 +189,7 @@ function readConditions(text: string): readonly Condition[] {
   }));
 }
 
-/** Removes the list of changes from a script's header, but keeps the legend above the list. */
+/** Removes the list of changes from a script's header, but keeps the lines above it that explain its symbols. */
 export function removeChangeList(script: string): string {
   return script.replace(/^(# Changes, by step.*\n(?:# \S.*\n)*)(?:# {3}.*\n)+/mu, '$1');
 }

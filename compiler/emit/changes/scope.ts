@@ -17,26 +17,26 @@ export interface Scope {
   readonly parameters: readonly Value[];
   readonly variables: Map<string, Value>;
   /**
-   * Whether the current function is the script's `apply`. A dry run executes `apply`, and so can print the values of
-   * its variables.
+   * Whether the current function is the script's bash function `apply`. A dry run executes that function too, and so
+   * can print the real values of its variables.
    */
   readonly isApply: boolean;
 }
 
 /**
- * The bash arrays that the list of changes never expands. Otherwise, adding one client host would alter that list in
- * every script.
+ * The bash arrays that can hold any number of hosts. Each script's header lists the changes that the script can make,
+ * and shows a placeholder for these arrays. Otherwise, adding one client host would alter every script's header.
  */
-const unbounded = new Set(['HOSTS', 'CLIENTS']);
+const arraysShownAsPlaceholder = new Set(['HOSTS', 'CLIENTS']);
 
 /** Matches a variable in a comment: `$@`, `$*`, `${name}` or `${TABLE[key]}`. The key is a variable or `$@`. */
 const reference = /\$([@*])|\$\{(\w+)(?:\[(\w+|\$@)\])?\}/gu;
 
 /**
- * Substitutes the known values into the text of a `# Change:` comment. Returns undefined if a value is empty, because
- * the change then belongs to a setting that is not used.
+ * Substitutes the known values into the text of a `# Change:` comment. An empty value means that the change depends on
+ * an unused setting, so the result is then undefined.
  */
-export function expandText(text: string, scope: Scope): string | undefined {
+export function expandVariablesInComment(text: string, scope: Scope): string | undefined {
   let isEmpty = false;
   const expanded = text.replace(reference, (_, special?: string, name = '', key?: string) => {
     if (special === '*') return lookUpVariable('@', scope)?.join(' ') ?? '...';
@@ -46,37 +46,37 @@ export function expandText(text: string, scope: Scope): string | undefined {
         : lookUpArrayEntries(name, lookUpVariable(key.replace('$', ''), scope), scope);
     if (value === undefined) return `<${name.replace(/_OF$/u, '').toLowerCase() || 'arguments'}>`;
     isEmpty ||= value.join('') === '';
-    return formatValue(value);
+    return formatAsBraceExpansion(value);
   });
   return isEmpty ? undefined : expanded.trimEnd();
 }
 
-function formatValue(value: readonly string[]): string {
+function formatAsBraceExpansion(value: readonly string[]): string {
   return value.length === 1 ? value.join('') : `{${value.join(',')}}`;
 }
 
 /** Returns the strings that a bash word expands to, or undefined if they are known only at run time. */
 export function evaluateWord({ parts, value }: Word, scope: Scope): Value {
-  return parts === undefined ? [value] : evaluateParts(parts, scope);
+  return parts === undefined ? [value] : evaluateWordParts(parts, scope);
 }
 
-function evaluateParts(parts: readonly WordPart[], scope: Scope): Value {
-  if (parts.length === 1) return evaluatePart(parts[0] as WordPart, scope);
+function evaluateWordParts(parts: readonly WordPart[], scope: Scope): Value {
+  if (parts.length === 1) return evaluateWordPart(parts[0] as WordPart, scope);
   const texts = parts.map((part) => {
-    const value = evaluatePart(part, scope);
-    if (value !== undefined) return formatValue(value);
+    const value = evaluateWordPart(part, scope);
+    if (value !== undefined) return formatAsBraceExpansion(value);
     return part.type === 'ParameterExpansion' ? `<${part.parameter.toLowerCase()}>` : '<value>';
   });
   return [texts.join('')];
 }
 
-function evaluatePart(part: WordPart, scope: Scope): Value {
+function evaluateWordPart(part: WordPart, scope: Scope): Value {
   switch (part.type) {
     case 'Literal':
     case 'SingleQuoted':
       return [part.value];
     case 'DoubleQuoted':
-      return evaluateParts(part.parts, scope);
+      return evaluateWordParts(part.parts, scope);
     case 'SimpleExpansion':
       return lookUpVariable(part.text.slice('$'.length), scope);
     case 'ParameterExpansion':
@@ -103,7 +103,7 @@ function lookUpVariable(name: string, { constants, parameters, variables, isAppl
   const constant = constants[name];
   if (typeof constant === 'string') return [constant];
   if (constant !== undefined) {
-    return 'size' in constant || unbounded.has(name) ? undefined : constant;
+    return 'size' in constant || arraysShownAsPlaceholder.has(name) ? undefined : constant;
   }
   const isVisibleInDryRun = isApply || /^[A-Z_]+$/u.test(name);
   return variables.get(name) ?? (isVisibleInDryRun ? [`$${name}`] : undefined);

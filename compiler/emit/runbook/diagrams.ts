@@ -11,8 +11,8 @@ interface Appearance {
 }
 
 /**
- * The most boxes that a diagram shows for servers and for client hosts. Beyond that, hosts with the same label share a
- * box.
+ * The maximum number of boxes in a diagram, for servers and for client hosts. If there are more hosts, those with the
+ * same label share a box.
  */
 const maxBoxes = { server: 9, client: 3 };
 
@@ -24,7 +24,7 @@ export function buildQuorumDiagrams({ hosts, recovery, votes }: RunbookView) {
     {
       title: 'Before',
       caption: `Votes: ${votes.all}. Needed: ${votes.needed}.`,
-      hosts: buildBoxes(hosts, ({ mode }) => {
+      hosts: buildHostBoxes(hosts, ({ mode }) => {
         const symbol = mode === 'server' ? 'votes' : 'client';
         return { symbol, label: symbol };
       }),
@@ -32,7 +32,7 @@ export function buildQuorumDiagrams({ hosts, recovery, votes }: RunbookView) {
     {
       title: 'During',
       caption: `Votes: ${votes.alive}. Needed: ${votes.needed}. No leader.`,
-      hosts: buildBoxes(hosts, ({ id, mode, state }) => {
+      hosts: buildHostBoxes(hosts, ({ id, mode, state }) => {
         if (id === recovery) return { symbol: 'idle', label: 'the recovery starts here' };
         if (state !== 'alive') return { symbol: 'down', label: state };
         return { symbol: mode === 'client' ? 'client' : 'idle', label: state };
@@ -41,7 +41,7 @@ export function buildQuorumDiagrams({ hosts, recovery, votes }: RunbookView) {
     {
       title: 'After',
       caption: `Votes: ${isCertain ? '' : 'up to '}${voters.length}. Needed: ${quorum}.`,
-      hosts: buildBoxes(hosts, ({ mode, outcome, remains }) => {
+      hosts: buildHostBoxes(hosts, ({ mode, outcome, remains }) => {
         if (!remains) return { symbol: 'down', label: outcome };
         return { symbol: mode === 'client' ? 'client' : 'votes', label: outcome };
       }),
@@ -49,7 +49,7 @@ export function buildQuorumDiagrams({ hosts, recovery, votes }: RunbookView) {
   ];
 }
 
-function buildBoxes(hosts: readonly HostView[], getAppearance: (host: HostView) => Appearance) {
+function buildHostBoxes(hosts: readonly HostView[], getAppearance: (host: HostView) => Appearance) {
   return (['server', 'client'] as const).flatMap((mode) => {
     const boxes = hosts
       .filter((host) => host.mode === mode)

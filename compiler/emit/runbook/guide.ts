@@ -16,7 +16,7 @@ export interface GuideRow {
   readonly scripts: readonly (Pick<Command, 'path' | 'options' | 'host'> & {
     readonly when: string;
   })[];
-  /** Why the section has no script. */
+  /** Explains why no script performs this section of the guide. Empty if a script does. */
   readonly because: readonly string[];
 }
 
@@ -26,8 +26,8 @@ const join = 'no server joins as a new host';
 const client = 'no client joins as a new host';
 
 /**
- * The sections of pgEdge's recovery guide, in order. The third value is the reason to show if no script performs the
- * section.
+ * The sections of pgEdge's recovery guide, in order. Each has a number, a title and an explanation. The explanation is
+ * shown only for a section that no script of the bundle performs.
  */
 const sections: readonly (readonly [guide: string, title: string, because: string])[] = [
   ['1.1', 'Take a snapshot', ''],

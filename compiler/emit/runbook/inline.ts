@@ -19,6 +19,7 @@ export function sentence(
   return texts.flatMap((text, index) => [text, ...[values[index] ?? []].flat()]);
 }
 
+/** Joins pieces of text or code into a sentence, with `separator` between them. */
 export function joinSpans(spans: readonly Span[], separator: string): Inline {
   return spans.flatMap((span, index) => (index === 0 ? [span] : [separator, span]));
 }
@@ -29,7 +30,9 @@ export function joinSpans(spans: readonly Span[], separator: string): Inline {
  */
 export function toMarkdown(spans: Inline): string {
   return spans
-    .map((span) => (typeof span === 'string' ? escapeMarkdown(span) : toCodeSpan(span.code)))
+    .map((span) =>
+      typeof span === 'string' ? escapeMarkdown(span) : toMarkdownCodeSpan(span.code),
+    )
     .join('')
     .replace(/^\s+/u, (indent) => '&nbsp;'.repeat(indent.length))
     .replace(/^[#+=-]|(?<=^\d+)[.)](?!\S)/u, '\\$&'); // would start a heading or a list
@@ -39,7 +42,7 @@ function escapeMarkdown(text: string): string {
   return text.replace(/[\\`*_[\]<>|&~$]/gu, '\\$&');
 }
 
-function toCodeSpan(text: string): string {
+function toMarkdownCodeSpan(text: string): string {
   const longestRun = Math.max(0, ...(text.match(/`+/gu) ?? []).map((run) => run.length));
   const fence = '`'.repeat(longestRun + 1);
   return longestRun === 0 ? `${fence}${text}${fence}` : `${fence} ${text} ${fence}`;

@@ -36,8 +36,8 @@ export function toAnchor(title: string): string {
 const labelledBlank = /([A-Z][\w ,-]*): `(_+)`/u;
 
 /**
- * Finds a field to fill in, such as "Date: `____`". The Markdown parser calls this for every token. A cheap test comes
- * first, because the regular expression is slow on long text.
+ * Finds a blank that the reader fills in, such as "Date: `____`". The Markdown parser calls this function for every
+ * token. The regular expression is slow on long text, so a cheap test comes first.
  */
 const findFillInField = (text: string) => (text.includes('`_') ? labelledBlank.exec(text) : null);
 

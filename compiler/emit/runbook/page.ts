@@ -20,7 +20,7 @@ export function linkToHtmlPages(html: string): string {
 }
 
 /** Converts a Markdown page to HTML, and points its links at the HTML versions of other pages. */
-export function convertPage(markdown: string): string {
+export function convertPageToHtml(markdown: string): string {
   const { intro, rest } = convertMarkdownToHtml(markdown);
   return linkToHtmlPages(intro + rest);
 }

@@ -26,8 +26,11 @@ function describeOpenPorts({ hosts, orchestrator }: Plan['cluster']): Inline {
   ];
 }
 
-/** Lists the software and files that hosts need, except for the tools in the bundle. */
-export function listRequirements({ tools = [], cluster, recovery }: Plan): readonly Inline[] {
+/**
+ * Lists the software, files and open ports that the hosts need for a recovery. Tools that come with the bundle are left
+ * out.
+ */
+export function listHostRequirements({ tools = [], cluster, recovery }: Plan): readonly Inline[] {
   const { api, stackFile, before } = cluster;
   const bundled = new Set(tools.map(({ name }) => name));
   const jq = bundled.has('jq') ? '' : 'jq 1.6 or later, ';
@@ -61,7 +64,7 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
 }
 
 /** Lists warnings for the runbook about inventory settings that differ from their defaults. */
-export function listCaveats({ cluster, recovery }: Plan) {
+export function listSettingWarnings({ cluster, recovery }: Plan) {
   // With systemd, the verify script ignores the setting `restart`, so that setting needs no warning.
   const restart = cluster.orchestrator === 'swarm' ? recovery.restart : null;
   return [

@@ -16,7 +16,7 @@ import { render } from '../render.ts';
 import { buildBackupView } from '../scripts/backup-view.ts';
 import type { Templates } from '../templates.ts';
 import { code, type Inline, joinSpans, sentence } from './inline.ts';
-import { listCaveats, listRequirements } from './prerequisites.ts';
+import { listHostRequirements, listSettingWarnings } from './prerequisites.ts';
 
 /** Maps each script's path to its title and irreversible effects, as its header states them. */
 export type ScriptSummaries = ReadonlyMap<string, ScriptSummary>;
@@ -37,7 +37,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
   const servers = cluster.hosts.filter(({ mode }) => mode === 'server');
   const isTotalLoss = servers.some(({ id, state }) => id === recovery.host && state === 'replaced');
   const beforeIncident = quorum.verdict !== 'lost';
-  const common = buildCommonView(plan);
+  const common = buildRunbookAndReadmeView(plan);
   return {
     ...common,
     plan: plan.name,
@@ -51,7 +51,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
           ? `Recovery host: ${recovery.because}`
           : `Recovery host: ${recovery.host} (${recovery.because})`,
       ],
-      sentence`Restore source: ${describeDataSource(plan)}`,
+      sentence`Restore source: ${describeEtcdDataSource(plan)}`,
     ],
     hosts: cluster.hosts.map((host) => ({
       id: host.id,
@@ -74,7 +74,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
       servers.length === 1
         ? []
         : servers.filter(({ id }) => id !== plan.recovery.host).map(describeFencing),
-    caveats: listCaveats(plan),
+    caveats: listSettingWarnings(plan),
     logins: groupBySshSession(plan, commands, summaries),
     removals: cluster.hosts.flatMap(({ id }) => listRemovalScripts(id, findScripts)),
     first: commands[0]?.path ?? '',
@@ -91,7 +91,7 @@ export function emitRunbook(view: RunbookView, templates: Templates): string {
 
 export function emitReadme(plan: Plan, templates: Templates): string {
   return render(templates.readme, {
-    ...buildCommonView(plan),
+    ...buildRunbookAndReadmeView(plan),
     recovery: plan.recovery.host,
     threshold: plan.quorum.threshold,
     servers: plan.quorum.servers.length,
@@ -99,7 +99,7 @@ export function emitReadme(plan: Plan, templates: Templates): string {
 }
 
 /** Returns the values that the templates of both the runbook and the bundle's README read. */
-function buildCommonView(plan: Plan) {
+function buildRunbookAndReadmeView(plan: Plan) {
   const { name, notes, orchestrator, before } = plan.cluster;
   return {
     cluster: name,
@@ -109,7 +109,7 @@ function buildCommonView(plan: Plan) {
     swarm: orchestrator === 'swarm',
     systemd: orchestrator === 'systemd',
     schedule: before.schedule,
-    requirements: listRequirements(plan),
+    requirements: listHostRequirements(plan),
   };
 }
 
@@ -117,7 +117,7 @@ function splitNotes(notes: string | null): readonly Inline[] {
   return notes?.split('\n').map((line) => [line]) ?? [];
 }
 
-function describeDataSource({ recovery: { snapshot } }: Plan): Inline {
+function describeEtcdDataSource({ recovery: { snapshot } }: Plan): Inline {
   const checksum = snapshot.sha256 === null ? [] : sentence` (SHA-256 ${code(snapshot.sha256)})`;
   const file = [code(snapshot.path ?? ''), ...checksum];
   const localData = "the recovery host's etcd data, up to the last write it knew to be committed";
@@ -163,6 +163,7 @@ function describeFencing({ id, addresses, state, zone }: Host): string {
   return state === 'alive' ? `${name} is up: leave it on` : `${name} is down: ${fence}`;
 }
 
+/** Lists the commands that remove a host and then let a new machine join under its name, for the runbook. */
 function listRemovalScripts(id: string, findScripts: FindScripts) {
   const listPaths = (fallback: string, ...roles: readonly Role[]): Inline => {
     const paths = findScripts(id, ...roles).map((command) => code(formatCommand(command)));
@@ -202,7 +203,9 @@ function groupBySshSession(plan: Plan, commands: readonly Command[], summaries: 
     host: id,
     address: hosts.get(id)?.addresses[0] ?? '',
     preparation:
-      id === getFirstRecoveryHost(plan) ? '' : describePreparation(hosts.get(id)?.state ?? null),
+      id === getFirstRecoveryHost(plan)
+        ? ''
+        : describeActionBeforeLogin(hosts.get(id)?.state ?? null),
     scripts: group.map(({ path, options, role }) => {
       const summary = summaries.get(path);
       if (summary === undefined) throw new Error(`no summary of ${path}`);
@@ -217,7 +220,7 @@ function groupBySshSession(plan: Plan, commands: readonly Command[], summaries: 
 }
 
 /** Says what the operator must do with a host before logging in to it, such as powering it on. */
-function describePreparation(state: Host['state']): string {
+function describeActionBeforeLogin(state: Host['state']): string {
   if (state === 'alive') return '';
   if (state === 'replaced') return 'Set up and connect the new machine first. ';
   return 'Power it on or reconnect it first. Skip this if it never returns. ';

@@ -41,8 +41,8 @@ function formatHour(hour: number): string {
 }
 
 /**
- * Adds a trailing slash to a backup destination. Without the slash, rsync treats a new destination as a file, and
- * overwrites it on every run.
+ * Adds a trailing slash to a backup destination. Without the slash, rsync treats a destination that does not exist yet
+ * as a file name, so each backup would overwrite the last.
  */
 function addTrailingSlash(target: string | null): string {
   if (target === null) return '';

@@ -24,7 +24,8 @@ type Value = Constants[string];
 const transferSeconds = 3600;
 
 /**
- * Returns the bash constants that describe the whole cluster. They name no hosts except the possible recovery hosts.
+ * Returns the bash constants that describe the whole cluster. The only hosts that they name are those that can be the
+ * recovery host.
  */
 export function getClusterConstants(plan: Plan): Constants {
   const { cluster, recovery } = plan;
@@ -57,7 +58,7 @@ export function getClusterConstants(plan: Plan): Constants {
 }
 
 /** Returns the bash arrays that describe the given hosts, such as their addresses and ports. */
-export function getHostTables(
+export function getHostArrayConstants(
   { cluster: { api }, recovery }: Plan,
   hosts: readonly Host[],
 ): Constants {
@@ -91,8 +92,8 @@ export function getHostTables(
 }
 
 /**
- * Returns the bash constants that describe one host, for the scripts in that host's folder. A script that all hosts
- * share sets the same variables at run time, in select_local_host.
+ * Returns the bash constants that describe one host, for the scripts in that host's folder. Scripts that all hosts
+ * share lack these constants, and set them at run time in select_local_host.
  */
 export function getHostConstants({ cluster, quorum }: Plan, host: Host): Constants {
   const stackPrefix = `${cluster.stack}_`;

@@ -4,8 +4,8 @@ import type { Role } from '../../plan/ir.ts';
 import type { PlanView } from './view.ts';
 
 /**
- * Maps each kind of script to a sentence that says which of its effects cannot be undone. A script that is not listed
- * here gets that sentence from its `# Irreversible:` comments.
+ * Maps each kind of script to a sentence about its irreversible effects. For a script without an entry here, the
+ * sentence is built from its `# Irreversible:` comments.
  */
 export function listIrreversibleEffects({
   swarm,

@@ -127,7 +127,7 @@ export const commonOptions: readonly Option[] = [
 ];
 
 /** Returns the command-line options of each kind of script, without the options that all scripts accept. */
-export function listJobOptions({
+export function listOptionsByScript({
   swarm,
   before,
   repairsRows,

@@ -5,11 +5,11 @@ import type { Plan } from '../../plan/ir.ts';
 import { memoize } from '../../text/memoize.ts';
 import { type ChangingFunctions, findFunctionsWithChanges } from '../changes/collect.ts';
 import type { Constants } from '../changes/scope.ts';
-import { formatContents, parseFunctionsWithHeadings } from '../headings.ts';
+import { formatTableOfContents, parseFunctionsWithHeadings } from '../headings.ts';
 import { joinFunctions } from '../parts.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
-import { declareConstants, getClusterConstants, getHostTables } from './constants.ts';
+import { declareConstants, getClusterConstants, getHostArrayConstants } from './constants.ts';
 import { formatOptions, getOptionSyntax, type Option } from './option.ts';
 import { arrangeChapters } from './order.ts';
 import { describeGlobalsAndState } from './ownership.ts';
@@ -27,8 +27,8 @@ interface Dependencies {
 const parseLibrary = memoize(parseFunctionsWithHeadings);
 
 /**
- * Separates two libraries of bash functions that are joined into one cache key. Each library can then be parsed and
- * cached by itself. NUL is safe for this, because bash source cannot contain it.
+ * The character between two libraries of bash functions that are passed as one string. The string serves as a cache
+ * key, and is split again so that each library is parsed only once. Bash source cannot contain NUL.
  */
 const librarySeparator = '\0';
 
@@ -47,18 +47,18 @@ const getDependencyResolver = memoize((librarySource) => {
     );
     const isReached = new Set(reached);
     const headed = library.filter(({ definition }) => isReached.has(definition));
-    const addStateToHeading = memoize((module) => {
+    const addGlobalsAndStateToHeading = memoize((module) => {
       const functions = headed.flatMap((each) => (each.module === module ? each.definition : []));
       return [module, ...describeGlobalsAndState(functions)].join('\n');
     });
     const linked = headed.map(({ definition: { name, text }, module, file }) => {
-      return { name, text, module: addStateToHeading(module), file };
+      return { name, text, module: addGlobalsAndStateToHeading(module), file };
     });
     const changing = findFunctionsWithChanges(reached);
     const chapters = arrangeChapters(source, linked, changing);
     return {
       functions: joinFunctions(chapters),
-      contents: formatContents(chapters),
+      contents: formatTableOfContents(chapters),
       variables: new Set([references, ...reached].flatMap(({ variables }) => [...variables])),
       changing,
     };
@@ -89,7 +89,7 @@ export function resolveDependencies(library: string, template: string, view: obj
  * Renders a script that runs on any host and does not use the shared runtime, such as recover.sh. The template must
  * contain `{{preamble}}`, `{{constants}}` and `{{functions}}`, and may contain `{{contents}}` and `{{options}}`.
  */
-export function renderStandalone(
+export function renderStandaloneScript(
   plan: Plan,
   templates: Templates,
   template: string,
@@ -110,7 +110,7 @@ export function renderStandalone(
   const { functions, contents, variables } = resolveDependencies(library, template, view);
   const constants = {
     ...getClusterConstants(plan),
-    ...getHostTables(plan, plan.cluster.hosts),
+    ...getHostArrayConstants(plan, plan.cluster.hosts),
     OPTION_SYNTAX: getOptionSyntax(options),
     ...extra.constants,
   };

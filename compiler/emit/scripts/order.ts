@@ -4,13 +4,13 @@ import { parseFunctions } from '../../bash/functions.ts';
 import type { ChangingFunctions } from '../changes/collect.ts';
 import { type Chapter, readModuleHeading } from '../headings.ts';
 import { removeFunctions, type ScriptFunction } from '../parts.ts';
-import { followUsualPath, listExpectedConditions } from '../usual-path.ts';
+import { findFunctionsOnUsualPath, listExpectedConditions } from '../usual-path.ts';
 
 const baseModule = 1;
 
 /**
- * Divides a script's functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters. A
- * function goes into Steps if it leads to a change outside the `# Rarely:` branches.
+ * Divides a script's functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters. The
+ * chapter Steps has the functions that make changes in a typical run, which skips branches marked `# Rarely:`.
  */
 export function arrangeChapters(
   source: string,
@@ -20,32 +20,33 @@ export function arrangeChapters(
   const own = parseFunctions(source);
   const functions = new Map([...own, ...linked].map(({ name, text }) => [name, text]));
   const expected = listExpectedConditions(source);
-  const follow = (start: string) => followUsualPath(start, functions, expected);
-  const [applied, checked] = [follow('apply'), follow('preflight')];
+  const listUsualCalls = (start: string) => findFunctionsOnUsualPath(start, functions, expected);
+  const [applied, checked] = [listUsualCalls('apply'), listUsualCalls('preflight')];
   const usual = new Set([
     ...checked,
-    ...follow('present_plan'),
-    ...follow(removeFunctions(source, own)),
+    ...listUsualCalls('present_plan'),
+    ...listUsualCalls(removeFunctions(source, own)),
   ]);
 
-  const isHelper = ({ module }: ScriptFunction) => readModuleHeading(module).number === baseModule;
+  const isFromBaseLibrary = ({ module }: ScriptFunction) =>
+    readModuleHeading(module).number === baseModule;
   const isStep = (each: ScriptFunction) =>
     applied.has(each.name) &&
-    (changing.has(each.name) || !(checked.has(each.name) || isHelper(each)));
+    (changing.has(each.name) || !(checked.has(each.name) || isFromBaseLibrary(each)));
   const steps = linked.filter(isStep);
-  const others = linked.filter((each) => !isStep(each) && !isHelper(each));
+  const others = linked.filter((each) => !isStep(each) && !isFromBaseLibrary(each));
   const checks = others.filter(({ name }) => usual.has(name));
 
   return [
     {
       title: 'Steps',
       summary: 'every change on the usual path, in the order of the steps',
-      functions: sortFilesByCall(steps, applied),
+      functions: sortFilesByFirstCall(steps, applied),
     },
     {
       title: 'Checks',
       summary: 'what the usual path reads and requires. A review of that path can stop here',
-      functions: sortFilesByCall(checks, usual),
+      functions: sortFilesByFirstCall(checks, usual),
     },
     {
       title: 'Rarer paths',
@@ -55,16 +56,16 @@ export function arrangeChapters(
     {
       title: 'Helpers',
       summary: 'messages, options, waits and files, which all scripts share',
-      functions: linked.filter((each) => !isStep(each) && isHelper(each)),
+      functions: linked.filter((each) => !isStep(each) && isFromBaseLibrary(each)),
     },
   ].filter((chapter) => chapter.functions.length > 0);
 }
 
 /**
- * Sorts the functions by source file, in the order in which the script first calls into each file. Within a file the
- * order is kept, because each file is written to be read from the top.
+ * Groups the functions by source file. The files appear in the order in which the script first calls one of their
+ * functions. Each file keeps its own order, because it is written to be read from the top.
  */
-function sortFilesByCall(
+function sortFilesByFirstCall(
   functions: readonly ScriptFunction[],
   calls: ReadonlySet<string>,
 ): readonly ScriptFunction[] {

@@ -1,5 +1,5 @@
-// Lists the global variables that a library folder's functions set, and the files and etcd keys that they use. Each
-// script shows both lists in the heading above those functions.
+// Lists the state that the functions of a library folder touch: the global variables that they set, and their files and
+// etcd keys. A generated script shows these lists in the heading above those functions.
 
 import { type BashFunction, getOutline } from '../../bash/functions.ts';
 import { flatten, type Outline } from '../../bash/syntax.ts';
@@ -8,8 +8,8 @@ import { memoize } from '../../text/memoize.ts';
 type Command = Extract<Outline, { kind: 'command' }>;
 
 /**
- * Returns comment lines that list the global variables that these functions set, and the files and etcd keys that they
- * use.
+ * Returns bash comment lines about the state of these functions. The lines list the global variables that the functions
+ * set, and their files and etcd keys.
  */
 export function describeGlobalsAndState(functions: readonly BashFunction[]): readonly string[] {
   const owned = functions.map(({ text }) => listGlobalsAndState(text));

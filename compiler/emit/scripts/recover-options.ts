@@ -59,7 +59,10 @@ const groups: readonly OptionGroup[] = [
   { title: 'Databases', own: [], roles: ['remove', 're-add', 'verify', 'promote'] },
 ];
 
-/** The options that recover.sh itself passes to the scripts, so that the operator never has to. */
+/**
+ * The options that recover.sh passes to the scripts by itself. The operator never needs them, so recover.sh does not
+ * offer them.
+ */
 const internalFlags = [
   '--all',
   '--ask',

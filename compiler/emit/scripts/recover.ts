@@ -3,8 +3,8 @@
 import type { Plan, Role } from '../../plan/ir.ts';
 import { getScriptPath, jobs } from '../../plan/jobs.ts';
 import type { Templates } from '../templates.ts';
-import { listJobOptions, planFlags } from './job-options.ts';
-import { renderStandalone } from './link.ts';
+import { listOptionsByScript, planFlags } from './job-options.ts';
+import { renderStandaloneScript } from './link.ts';
 import { formatOptions } from './option.ts';
 import { groupRecoverOptions } from './recover-options.ts';
 import type { EmittedFile } from './script.ts';
@@ -30,7 +30,7 @@ const rolesToRun: readonly Role[] = [
 
 export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
   const { orchestrator } = plan.cluster;
-  const optionsOf = listJobOptions(buildPlanView(plan));
+  const optionsOf = listOptionsByScript(buildPlanView(plan));
   const groups = groupRecoverOptions(optionsOf);
   const view = {
     optionGroups: groups.map(({ title, options }) => ({ title, lines: formatOptions(options) })),
@@ -47,7 +47,7 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
   return {
     path: 'recover.sh',
     mode: 0o755,
-    text: renderStandalone(plan, templates, templates.recover, options, {
+    text: renderStandaloneScript(plan, templates, templates.recover, options, {
       view,
       constants: { PLAN_FLAGS: planFlags },
     }),

@@ -13,13 +13,13 @@ import type { Templates } from '../templates.ts';
 import {
   declareConstants,
   getClusterConstants,
+  getHostArrayConstants,
   getHostConstants,
-  getHostTables,
   getRecoveryConstants,
 } from './constants.ts';
 import { splitTemplate } from './header.ts';
 import { listIrreversibleEffects } from './irreversible.ts';
-import { apply, commonOptions, listJobOptions, planFlags } from './job-options.ts';
+import { apply, commonOptions, listOptionsByScript, planFlags } from './job-options.ts';
 import { resolveDependencies } from './link.ts';
 import { formatOptions, getOptionSyntax } from './option.ts';
 import { buildPlanView } from './view.ts';
@@ -42,12 +42,12 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
   const view = buildPlanView(plan);
   const library = templates.library[plan.cluster.orchestrator];
   const preamble = render(templates.preamble, view).trimEnd();
-  const optionsOf = listJobOptions(view);
+  const optionsOf = listOptionsByScript(view);
   const irreversibleOf = listIrreversibleEffects(view);
   const hosts = new Map(plan.cluster.hosts.map((host) => [host.id, host]));
   const servers = plan.cluster.hosts.filter(({ mode }) => mode === 'server');
   const clusterConstants = getClusterConstants(plan);
-  const allHosts = getHostTables(plan, plan.cluster.hosts);
+  const allHosts = getHostArrayConstants(plan, plan.cluster.hosts);
 
   /**
    * Finds the library functions that a kind of script needs. They are the same on every host, so the result is cached.
@@ -71,9 +71,9 @@ export function createScriptEmitter(plan: Plan, templates: Templates) {
       ...(host && getHostConstants(plan, host)),
       ...(host && jobs[role].runsOn === 'recovery host' && getRecoveryConstants(plan, host)),
       ...clusterConstants,
-      // A client host's scripts name no other client host. Otherwise a bundle would grow with the square of the number
-      // of hosts.
-      ...(host?.mode === 'client' ? getHostTables(plan, [...servers, host]) : allHosts),
+      // Leave the other client hosts out of a client host's scripts. Otherwise the size of a bundle would grow with the
+      // square of the number of hosts.
+      ...(host?.mode === 'client' ? getHostArrayConstants(plan, [...servers, host]) : allHosts),
     };
   }
 

@@ -1,18 +1,18 @@
-// Emits the scripts that prepare a machine.
+// Generates set-up.sh and, on Swarm, the two scripts that save and serve container images.
 
 import type { Plan } from '../../plan/ir.ts';
 import type { Templates } from '../templates.ts';
-import { renderStandalone } from './link.ts';
+import { renderStandaloneScript } from './link.ts';
 import type { Option } from './option.ts';
 import type { EmittedFile } from './script.ts';
 import { listSetUpOptions, saveImagesOptions, serveImagesOptions } from './utility-options.ts';
 
-export function emitSetUp(plan: Plan, templates: Templates): readonly EmittedFile[] {
+export function emitSetUpScripts(plan: Plan, templates: Templates): readonly EmittedFile[] {
   const swarm = plan.cluster.orchestrator === 'swarm';
   const emit = (path: string, template: string, options: readonly Option[]) => ({
     path,
     mode: 0o755,
-    text: renderStandalone(plan, templates, template, options),
+    text: renderStandaloneScript(plan, templates, template, options),
   });
   const setUp = emit('set-up.sh', templates.setUp, listSetUpOptions(swarm));
   if (!swarm) return [setUp];

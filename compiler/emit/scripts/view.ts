@@ -9,9 +9,9 @@ import { buildBackupView } from './backup-view.ts';
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
 
 /**
- * Returns the values that the script templates read. Facts about a script's own host or about client hosts are left
- * out, and go into bash constants instead. A script's code is therefore the same on every host, and does not change
- * when a client host is added.
+ * Returns the values that the script templates read. They include nothing about a script's own host or about client
+ * hosts, because bash constants hold those facts. A script's code is therefore the same on every host, and does not
+ * change when a client host is added.
  */
 export function buildPlanView(plan: Plan) {
   const { cluster, recovery, quorum } = plan;
@@ -45,8 +45,8 @@ export function buildPlanView(plan: Plan) {
     revisionBump: recovery.revisionBump,
     rewrites: recovery.rewriteMembership === 'loopback',
     tokenWindow: totalLoss && !cluster.hosts.some(mayBeRunning) ? 0 : recovery.tokenWindow,
-    // Phase 3 waits for etcd's clients to log in again. It can skip that wait if phase 1 has shown that no old auth
-    // token is still in use.
+    // Phase 3 waits for etcd's clients to log in again. It can skip that wait if phase 1 has found that no client still
+    // uses an old auth token.
     maySkipTokenWindow: swarm && !totalLoss && recovery.tokenWindow > 0,
     quorum,
     hasTools: plan.tools !== undefined,
