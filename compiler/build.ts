@@ -20,14 +20,14 @@ const outdir = resolve(process.argv[2] ?? root, 'dist');
 removeTemporaryGlobalLink();
 installDependencies();
 rmSync(outdir, { recursive: true, force: true });
-await bundleProgram();
+await buildProgramWithEsbuild();
 execFileSync(process.execPath, [join(outdir, 'emit/prebuild.js')], { stdio: 'inherit' });
-writeFileSync(join(outdir, 'commit'), describeCommit());
+writeFileSync(join(outdir, 'commit'), getCommitHash());
 
 /**
  * Removes a broken link that `npm install --global GIT_URL` would leave behind. npm builds plan in a temporary clone,
- * with a nested install that inherits --global. That install replaces the destination directory with a link to the
- * clone, and npm later deletes the clone. An empty directory can safely replace the link: because of
+ * with a nested install that inherits --global. The nested install replaces the destination directory with a link to
+ * the clone, and npm later deletes the clone. An empty directory can safely replace the link: because of
  * `bundleDependencies`, the destination was empty before.
  */
 function removeTemporaryGlobalLink() {
@@ -51,7 +51,8 @@ function installDependencies() {
   });
 }
 
-async function bundleProgram() {
+/** Combines plan's own code and its dependencies with esbuild. This has nothing to do with a recovery bundle. */
+async function buildProgramWithEsbuild() {
   const { build } = await import('esbuild');
   await build({
     absWorkingDir: root,
@@ -73,8 +74,8 @@ async function bundleProgram() {
   });
 }
 
-/** Returns the abbreviated commit, or an empty string outside a git checkout. */
-function describeCommit() {
+/** Returns the abbreviated hash of the current git commit, or an empty string outside a git checkout. */
+function getCommitHash() {
   const args = ['--git-dir=.git', 'describe', '--always', '--dirty', '--abbrev=12', '--exclude=*'];
   return spawnSync('git', args, { cwd: join(outdir, '..'), encoding: 'utf8' }).stdout ?? '';
 }

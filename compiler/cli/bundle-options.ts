@@ -55,7 +55,7 @@ export async function buildAndReportBundle(
   if ((await printReport(outcome, options)) && result !== null) print(formatBundleResult(result));
 }
 
-/** Calls `make` while a progress line is shown on the terminal. */
+/** Calls the function `make`, and shows a progress line on the terminal while it runs. */
 export async function runWithProgressLine<Made>(
   options: CheckOptions,
   make: (checks: Checks) => Promise<Made>,
@@ -74,6 +74,7 @@ const stateLabels = {
   same: 'matches this inventory',
 } as const;
 
+/** Tells the user that a new bundle has replaced an old bundle, and where the old bundle is kept. */
 function formatReplacedBundle(
   { manifest, keptAs }: Replaced,
   directory: string,

@@ -62,11 +62,11 @@ async function runChooseCommand(
     chooseHostFromReports(evidence, inventory, request, checks),
   );
   if ((await printReport(chosen, options)) && chosen.result !== null)
-    print(formatChoice(chosen.result));
+    print(formatRecoveryHostChoice(chosen.result));
 }
 
 /** Formats the chosen recovery host as text. Problems are left out, because they are printed as diagnostics. */
-function formatChoice({ comparison, bundle }: NonNullable<Choice['result']>): string {
+function formatRecoveryHostChoice({ comparison, bundle }: NonNullable<Choice['result']>): string {
   const lines = comparison.lines.filter(
     (line) => !comparison.problems.some((problem) => line.endsWith(problem)),
   );

@@ -59,7 +59,10 @@ const values: Readonly<Record<string, Completion>> = {
   url: { kind: 'none' },
 };
 
-/** Describes every command for shell completion and the man page. Throws if a value has no completion defined. */
+/**
+ * Collects each command's options and arguments, for shell completion and the man page. Throws if the table `values`
+ * does not say how to complete one of their values.
+ */
 export function buildCommandModel(program: Command): ProgramModel {
   return { plan: describeCommand(program), commands: program.commands.map(describeCommand) };
 }
@@ -71,7 +74,7 @@ function describeCommand(command: Command): CommandModel {
     description: command.description(),
     usage: help.commandUsage(command),
     arguments: command.registeredArguments.map((argument) => {
-      const value = getCompletion(argument.name(), argument.argChoices);
+      const value = getValueCompletion(argument.name(), argument.argChoices);
       const { variadic } = argument;
       return {
         name: argument.name(),
@@ -87,14 +90,14 @@ function describeCommand(command: Command): CommandModel {
       description: help.optionDescription(option),
       value:
         option.required || option.optional
-          ? getCompletion(/[<[]([a-z]+)/u.exec(option.flags)?.[1] ?? '', option.argChoices)
+          ? getValueCompletion(/[<[]([a-z]+)/u.exec(option.flags)?.[1] ?? '', option.argChoices)
           : null,
     })),
     definition: command,
   };
 }
 
-function getCompletion(name: string, choices: readonly string[] | undefined): Completion {
+function getValueCompletion(name: string, choices: readonly string[] | undefined): Completion {
   if (choices !== undefined) return { kind: 'words', words: choices };
   const value = values[name];
   if (value === undefined) throw new Error(`no shell completion is defined for <${name}>`);

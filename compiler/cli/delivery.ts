@@ -5,7 +5,7 @@ import { retired } from '../cluster/hosts.ts';
 import type { Packed, PackedArchive } from '../pack/pack.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 
-/** Where hosts keep their bundles. Unlike a home directory, this is a place that whoever is on call can find. */
+/** The directory in which hosts keep their bundles. It is not a home directory, so anyone on call can find it. */
 const bundlesDirectory = '/opt/plan';
 
 /** Returns the commands that install each host's archive. If the argument `user` is null, ssh chooses the login. */

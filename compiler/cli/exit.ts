@@ -6,7 +6,7 @@ import { getErrorMessage, isSystemError } from '../io/read.ts';
 import { type OutputOptions, printReport } from './output.ts';
 
 /** Reports an uncaught error. Only internal errors get a stack trace. */
-export async function reportFailure(error: unknown, args: readonly string[]): Promise<void> {
+export async function reportUncaughtError(error: unknown, args: readonly string[]): Promise<void> {
   const isBug = !isSystemError(error);
   const what = isBug
     ? error instanceof Error
@@ -32,7 +32,7 @@ export async function reportFailure(error: unknown, args: readonly string[]): Pr
   if (isBug && error instanceof Error) process.stderr.write(`${error.stack}\n`);
 }
 
-/** Finds the requested output format even if argument parsing failed. */
+/** Looks for --format or --json in the raw arguments. This works even if the command line could not be parsed. */
 function detectOutputFormat(args: readonly string[]): OutputOptions {
   const at = args.indexOf('--format');
   const named = at < 0 ? args.find((each) => each.startsWith('--format='))?.slice(9) : args[at + 1];

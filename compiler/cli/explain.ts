@@ -39,7 +39,7 @@ async function runExplainCommand(
   options: OutputOptions,
   command: Command,
 ): Promise<void> {
-  if (what === undefined) return listCodes(options);
+  if (what === undefined) return printAllCodes(options);
   const explanation = explainCode(what);
   if (explanation !== null) {
     const code = what.toUpperCase();
@@ -47,9 +47,9 @@ async function runExplainCommand(
     if (await printReport({ exit: 0, diagnostics: [], result }, options)) print(explanation);
     return;
   }
-  if (what === '-' || existsSync(what)) return explainPlan(what, options);
+  if (what === '-' || existsSync(what)) return printGuideSections(what, options);
   const [first, ...others] = findCodesByTitle(what);
-  if (first !== undefined) return explainMatches(first, others, options);
+  if (first !== undefined) return explainMatchingCodes(first, others, options);
   const similar = findSimilarCodes(what).map((code) => `\n  ${code} ${codes[code].title}`);
   const hint =
     similar.length === 0
@@ -58,7 +58,7 @@ async function runExplainCommand(
   exitWithUsage(command, `"${what}" is neither a diagnostic code nor a file; ${hint}`);
 }
 
-async function listCodes(options: OutputOptions): Promise<void> {
+async function printAllCodes(options: OutputOptions): Promise<void> {
   const result = Object.keys(codes).filter(isCode).map(summarizeCode);
   if (await printReport({ exit: 0, diagnostics: [], result }, options)) print(formatCodes(result));
 }
@@ -67,7 +67,7 @@ async function listCodes(options: OutputOptions): Promise<void> {
  * Explains the diagnostic codes whose titles contain the user's search word. The JSON result describes the first match,
  * and lists every match in `matches`. The result thus has the same shape for one match as for several.
  */
-async function explainMatches(
+async function explainMatchingCodes(
   first: Code,
   others: readonly Code[],
   options: OutputOptions,
@@ -89,7 +89,8 @@ function formatCodes(summaries: readonly ReturnType<typeof summarizeCode>[]): st
     .join('');
 }
 
-async function explainPlan(path: string, options: OutputOptions): Promise<void> {
+/** Prints each section of pgEdge's recovery guide, with the scripts that perform it for the given plan.json. */
+async function printGuideSections(path: string, options: OutputOptions): Promise<void> {
   const [{ findPlan }, { readPlanFile }] = await Promise.all([
     import('../bundle/detect.ts'),
     import('../pipeline/compile.ts'),
@@ -106,12 +107,12 @@ async function explainPlan(path: string, options: OutputOptions): Promise<void> 
   const result = buildGuideRows(read.plan, loadTemplates());
   if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
   print(`${read.plan.name}: ${read.plan.quorum.words}\n`);
-  for (const row of result) print(formatStep(row));
+  for (const row of result) print(formatGuideSection(row));
   if (read.plan.recovery.host === null)
     print('\nAny server can be the recovery host. This list takes the first.\n');
 }
 
-function formatStep({ guide, title, scripts, because }: GuideRow): string {
+function formatGuideSection({ guide, title, scripts, because }: GuideRow): string {
   const lines = [
     `\n${guide.padEnd(5)} ${title}`,
     ...scripts.map(({ path, options, when, host }) => {

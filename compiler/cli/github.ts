@@ -22,18 +22,18 @@ function formatAnnotation({ severity, code, file, what, why, remedy, ...at }: Di
   };
   const list = Object.entries(properties)
     .filter(([, value]) => value !== null)
-    .map(([key, value]) => `${key}=${escapeProperty(escapeInvisible(String(value)))}`);
+    .map(([key, value]) => `${key}=${escapeAnnotationProperty(escapeInvisible(String(value)))}`);
   const message = [what, `why: ${why}`, `fix: ${remedy}`].map((text) =>
-    escapeMessage(escapeInvisible(text)),
+    escapeAnnotationMessage(escapeInvisible(text)),
   );
   const command = severity === 'note' ? 'notice' : severity;
   return `::${command} ${list.join(',')}::${message.join('%0A')}\n`;
 }
 
-function escapeMessage(text: string): string {
+function escapeAnnotationMessage(text: string): string {
   return text.replaceAll('%', '%25').replaceAll('\r', '%0D').replaceAll('\n', '%0A');
 }
 
-function escapeProperty(text: string): string {
-  return escapeMessage(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
+function escapeAnnotationProperty(text: string): string {
+  return escapeAnnotationMessage(text).replaceAll(':', '%3A').replaceAll(',', '%2C');
 }

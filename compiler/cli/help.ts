@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 
-/** The examples, exit statuses and remark that `--help` and the man page show for a command. */
+/** The examples, exit statuses and closing remark that `--help` and the man page show for a command. */
 export interface Help {
   /** Maps each example command line to its description. */
   readonly examples: Readonly<Record<string, string>>;

@@ -34,7 +34,7 @@ interface InitOptions extends OutputOptions {
   readonly input: boolean;
 }
 
-/** The timeout of an API request, in milliseconds. It is generous, because a host that is up answers almost at once. */
+/** The timeout of an API request, in milliseconds. This is ample, because a running host answers almost at once. */
 const limit = 10_000;
 
 /** Defines the command `plan init`. */
@@ -102,7 +102,7 @@ async function runInitCommand(options: InitOptions, command: Command): Promise<v
   if (from === undefined && [options.cacert, options.cert, options.key].some(Boolean)) {
     exitWithUsage(command, '--cacert, --cert and --key require --from');
   }
-  const api = from === undefined ? null : await parseApiAccess(from, options, command);
+  const api = from === undefined ? null : await readApiConnectionOptions(from, options, command);
   if (cluster !== null && !/^[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?$/u.test(cluster)) {
     exitWithUsage(command, '--cluster takes at most 40 lower-case letters, digits and hyphens');
   }
@@ -127,7 +127,7 @@ async function runInitCommand(options: InitOptions, command: Command): Promise<v
     return canAsk ? promptForPlaceholders(draft) : draft;
   }).finally(line.clear);
   if ((await printReport(found, options)) && found.result !== null)
-    print(formatSummary(found.result, example));
+    print(formatInitSummary(found.result, example));
 }
 
 function isTextFormat({ json, format = 'text' }: OutputOptions): boolean {
@@ -143,7 +143,8 @@ async function promptForPlaceholders(draft: string): Promise<string> {
   return promptForMissingValues(draft, prompter).finally(prompter.close);
 }
 
-async function parseApiAccess(
+/** Validates the URL in --from, and reads the certificate files for connecting to the Control Plane's API. */
+async function readApiConnectionOptions(
   from: string,
   options: InitOptions,
   command: Command,
@@ -184,7 +185,10 @@ async function readPemFile(file: string, command: Command): Promise<string> {
   return exitWithUsage(command, `${file} is not in PEM (it has no line -----BEGIN ...-----)`);
 }
 
-function formatSummary({ file, schema, hosts, questions }: Written, isExample: boolean): string {
+function formatInitSummary(
+  { file, schema, hosts, questions }: Written,
+  isExample: boolean,
+): string {
   // Most placeholders recur for every host, so the advice on how to fill them in is printed only once.
   const remedies = new Set(questions.map(({ remedy }) => remedy));
   const lines = [

@@ -27,9 +27,9 @@ export const toolsOption = [
   'bundle etcd, etcdctl and etcdutl 3.6, and optionally jq and age, from this directory',
 ] as const;
 
-/** Parses comma-separated ids. Repeated options accumulate. */
+/** Parses an option's comma-separated ids. If the option is repeated, the ids of all occurrences are combined. */
 export function parseIdList(ids: string, before: readonly string[] = []): readonly string[] {
-  const given = requireValue(ids)
+  const given = rejectOptionAsValue(ids)
     .split(',')
     .map((id) => id.trim());
   if (given.includes('')) throw new InvalidArgumentError('Expected a comma-separated list of ids.');
@@ -42,11 +42,14 @@ function parseLostIds(ids: string, before: readonly string[] = []): readonly str
   return given.length === 0 ? [...before, ''] : parseIdList(given.join(), before);
 }
 
-/** Rejects a repeated option, an empty value and a value that looks like an option. */
+/**
+ * Parses an option that takes one value. Rejects a second occurrence, an empty value, and a value that looks like
+ * another option.
+ */
 export function parseSingleValue(given: string, before?: string): string {
   if (before !== undefined)
     throw new InvalidArgumentError(`The option was already set to '${before}'.`);
-  return requireValue(given);
+  return rejectOptionAsValue(given);
 }
 
 /** Parses an output path. Rejects a leading "~", because some shells do not expand it after `--out=`. */
@@ -61,7 +64,7 @@ export function parseOutputPath(given: string, before?: string): string {
  * Rejects a value that looks like an option. If $DIR is empty, `--out $DIR --strict` would otherwise write to a
  * directory named --strict.
  */
-function requireValue(given: string): string {
+function rejectOptionAsValue(given: string): string {
   if (given === '') throw new InvalidArgumentError('It is empty.');
   if (/^-./u.test(given)) {
     throw new InvalidArgumentError(`It looks like an option. For a file of this name: ./${given}`);

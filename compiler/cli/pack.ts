@@ -51,7 +51,7 @@ async function runPackCommand(directory: string, options: PackOptions): Promise<
     print(formatPackResult(packed.result, options.user ?? null));
 }
 
-/** Formats the list of archives, and the commands to verify them. Those commands need only tar and coreutils. */
+/** Formats the list of archives, and the commands that verify the archives with only tar and coreutils. */
 function formatPackResult(result: Packed, user: string | null): string {
   const { archives, folder, manifest, signed, replaced } = result;
   const [first] = archives;

@@ -1,4 +1,4 @@
-// The commands of `plan`. To add one, write a file for it and add it to the list.
+// Assembles the commands of `plan`. To add a command, write a file for it, and list it in `commandGroups`.
 
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
@@ -38,7 +38,7 @@ const commandGroups = {
   'Reference:': [explainCommand, schemaCommand, completionCommand, manCommand],
 };
 
-/** Creates the program. It throws a CommanderError instead of exiting. */
+/** Creates the command-line parser for `plan`. The parser throws a CommanderError instead of exiting. */
 export function createProgram(): Command {
   const plan = new Command('plan')
     .description('Compiles the inventory of a pgEdge Control Plane cluster into recovery scripts.')
@@ -61,8 +61,8 @@ export function createProgram(): Command {
   plan.hook('preAction', (_, command) => {
     if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
-  // Add the manual's path with addHelpText, not as a `remark`. Remarks also go into the man page, which must not depend
-  // on where plan is installed.
+  // The help ends with the manual's path. Use addHelpText for it, because a `remark` would also go into the man page.
+  // The man page must not depend on where plan is installed.
   const manual = fileURLToPath(new URL('templates/manual/README.md', packageRoot));
   return setHelp(plan, {
     examples: {

@@ -1,4 +1,4 @@
-// `plan quorum` reports whether the declared losses break quorum.
+// `plan quorum` reports whether the cluster keeps quorum without the hosts that are declared lost.
 
 import type { Command } from 'commander';
 import type { QuorumReport } from '../pipeline/validate.ts';

@@ -1,4 +1,4 @@
-// `plan review` lists what a bundle changes, and the code to review.
+// `plan review` lists the changes that a bundle's scripts make, and the code that a reviewer has to read.
 
 import { Command } from 'commander';
 import { setHelp } from './help.ts';

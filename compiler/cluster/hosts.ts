@@ -8,8 +8,8 @@ export type ValueOf<Schema extends z.ZodType> = Frozen<z.output<Schema>>;
 type Frozen<T> = { readonly [Key in keyof T]: Frozen<T[Key]> };
 
 /**
- * One line of printable text. Control characters, line separators and the like are rejected, because a line break would
- * end a comment in a generated script.
+ * One line of printable text. Control characters and line separators are rejected. In a generated script, a line break
+ * would end a comment, and the rest of the text would run as code.
  */
 export const line = z.string().regex(/^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u);
 /**
@@ -26,12 +26,12 @@ export const hostMode = z.enum(['server', 'client']);
 export type HostMode = ValueOf<typeof hostMode>;
 
 /**
- * The state of a retired host is spelled `gone` in plan.json and in JSON output. Another spelling would change the
- * digest of every plan.json that has such a host.
+ * The state of a retired host is spelled `gone` in plan.json and in JSON output. Do not change the spelling, because
+ * that would change the digest of every plan.json with a retired host.
  */
 export const retired = 'gone';
 
-/** A host's state during an incident. `lost` means down, with the outcome still unknown. */
+/** A host's state during an incident. `lost` means that the host is down, and nobody knows yet if it will return. */
 export const hostState = z.enum(['alive', 'returning', 'replaced', retired, 'lost']);
 export type HostState = ValueOf<typeof hostState>;
 
@@ -58,8 +58,8 @@ export const resolvedHost = z.strictObject({
   state: hostState.nullable(),
   notes: z.string().nullable(),
   /**
-   * Hosts in the same zone can fail together. The key is omitted unless it is set, so that plans without zones keep
-   * their digests.
+   * The host's zone, such as a rack or region whose hosts can fail together. The key is omitted unless it is set, so
+   * that a plan.json without zones keeps its digest.
    */
   zone: id.optional(),
 });
@@ -84,6 +84,7 @@ export function compareHosts(a: Pick<Host, 'id' | 'mode'>, b: Pick<Host, 'id' | 
   return compareIds(a.id, b.id);
 }
 
+/** Compares one segment of each of two ids: as numbers if both segments are digits, and otherwise as text. */
 function compareIdParts(a: string, b: string): number {
   const digits = /^[0-9]/u;
   if (!digits.test(a) || !digits.test(b)) return compareText(a, b);
@@ -91,7 +92,7 @@ function compareIdParts(a: string, b: string): number {
   return left.length - right.length || compareText(left, right);
 }
 
-/** Returns the end of a message that names the hosts whose scripts this copy of a bundle lacks. */
+/** For a copy of a bundle that lacks some hosts' scripts, returns a phrase that names those hosts. */
 export function describeAbsentHosts(absent: readonly string[]): string {
   return absent.length === 0 ? '' : `, excluding scripts for ${absent.join(', ')}`;
 }

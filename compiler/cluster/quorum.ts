@@ -17,7 +17,10 @@ export const quorumObject = z.strictObject({
   /** Server hosts in any state but alive. */
   lost: z.array(id),
   alive: z.array(id),
-  /** The size of a majority, floor(N/2)+1. A write needs this many votes, and a recovery aims for this many servers. */
+  /**
+   * The number of servers that make a majority, floor(N/2)+1. An etcd write needs this many votes. A recovery aims to
+   * bring back this many servers.
+   */
   threshold: z.int(),
   /** `lost` if fewer than `threshold` servers are alive. `unknown` before an incident, when hosts have no state. */
   verdict: z.enum(['lost', 'kept', 'unknown']),
@@ -64,9 +67,9 @@ export function assessQuorum(inventory: { readonly hosts: readonly Voter[] }): Q
   const required = `${votes} ${votes === 1 ? 'is' : 'are'} required`;
   const total = pluralize(servers.length, 'server');
   const counted = {
-    servers: listIds(servers),
-    lost: listIds(lost),
-    alive: listIds(alive),
+    servers: listHostIds(servers),
+    lost: listHostIds(lost),
+    alive: listHostIds(alive),
     threshold: votes,
   };
   if (!hasHostStates(inventory)) {
@@ -127,6 +130,6 @@ function sortHosts(hosts: readonly Voter[]): readonly Voter[] {
   return [...hosts].sort(compareHosts);
 }
 
-function listIds(hosts: readonly Voter[]): readonly string[] {
+function listHostIds(hosts: readonly Voter[]): readonly string[] {
   return hosts.map(({ id }) => id);
 }

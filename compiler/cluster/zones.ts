@@ -12,7 +12,7 @@ export interface ZoneLoss {
   readonly zone: string;
   /** The zone's servers, followed by its client hosts. */
   readonly hosts: readonly string[];
-  /** The servers that are still up afterwards, including those without a zone. */
+  /** The servers that are still up after the loss of this zone. Servers without a zone count as up. */
   readonly alive: readonly string[];
   /** Whether quorum survives. `unknown` if the answer depends on servers that have no declared zone. */
   readonly verdict: Quorum['verdict'];
@@ -25,10 +25,10 @@ export function listZones(hosts: readonly Pick<PlacedHost, 'zone'>[]): readonly 
 /** Lists the hosts that lack a zone. The list is empty if the inventory does not use zones at all. */
 export function listHostsWithoutZone(hosts: readonly PlacedHost[]): readonly string[] {
   const missing = hosts.filter(({ zone }) => !zone);
-  return missing.length === hosts.length ? [] : sortIds(missing);
+  return missing.length === hosts.length ? [] : listSortedHostIds(missing);
 }
 
-/** Assesses the loss of each zone, in addition to the hosts that are down already. */
+/** For each zone, works out whether quorum would survive its loss. Hosts that are down already count as lost too. */
 export function assessZones(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
   const { alive: up, threshold } = assessQuorum({ hosts });
   const zoneOf = new Map(hosts.map(({ id, zone }) => [id, zone]));
@@ -39,7 +39,7 @@ export function assessZones(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
     return {
       zone,
       hosts: ['server', 'client'].flatMap((mode) =>
-        sortIds(inside.filter((host) => host.mode === mode)),
+        listSortedHostIds(inside.filter((host) => host.mode === mode)),
       ),
       alive,
       verdict: alive.length < threshold ? 'lost' : isSurelyKept ? 'kept' : 'unknown',
@@ -47,17 +47,17 @@ export function assessZones(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
   });
 }
 
-/** Assesses the loss of each zone as if all hosts were up. */
+/** For each zone, works out whether quorum would survive its loss if all other hosts were up. */
 export function assessZonesWithAllHostsUp(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
   return assessZones(hosts.map((host) => ({ ...host, state: null })));
 }
 
-/** How many servers a cluster of this size can lose and keep quorum. No zone should have more servers than that. */
+/** Returns how many servers a cluster can lose without losing quorum. No zone should have more servers than that. */
 export function countTolerableFailures(servers: number): number {
   return servers - quorumSize(servers);
 }
 
-/** A change after which quorum survives the loss of any one zone. */
+/** A way to move, add or remove servers, so that quorum survives the loss of any one zone. */
 export interface Placement {
   /** The zones to take servers from, with one entry for each server. */
   readonly from: readonly string[];
@@ -70,8 +70,8 @@ export interface Placement {
 }
 
 /**
- * Proposes the fewest server moves, additions or removals that let quorum survive the loss of any one zone. Each
- * proposal ends with an odd number of servers. Every server in `hosts` must have a zone.
+ * Proposes how to place the servers so that quorum survives the loss of any one zone. Each proposal moves, adds or
+ * removes as few servers as possible, and leaves an odd number. Every server in `hosts` must have a zone.
  */
 export function proposePlacements(hosts: readonly PlacedHost[]): readonly Placement[] {
   const servers = hosts.filter(({ mode }) => mode === 'server').length;
@@ -107,6 +107,6 @@ function placeServers(hosts: readonly PlacedHost[], size: number): Placement {
   return { from, to, newZones, counts: counts.sort((a, b) => b - a) };
 }
 
-function sortIds(hosts: readonly PlacedHost[]): readonly string[] {
+function listSortedHostIds(hosts: readonly PlacedHost[]): readonly string[] {
   return hosts.map(({ id }) => id).sort(compareIds);
 }

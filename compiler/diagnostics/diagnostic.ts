@@ -15,7 +15,7 @@ export interface Span extends Position {
   readonly end: Position;
 }
 
-/** An error, warning or note. Its lines and columns are all null if it has no position in the file. */
+/** An error, warning or note. Its line and column fields are all null if it has no position in the file. */
 export interface Diagnostic {
   readonly code: Code;
   readonly severity: Severity;
@@ -57,7 +57,7 @@ export function createDiagnostic(
   };
 }
 
-/** Creates a factory for diagnostics whose reason and remedy depend only on the code. */
+/** Returns a function that creates diagnostics. The caller supplies a fixed reason and remedy for each code. */
 export function createDiagnosticFactory<Known extends Code>(
   advice: Readonly<Record<Known, readonly [why: string, remedy: string]>>,
 ): (code: Known, file: string, what: string) => Diagnostic {
@@ -78,7 +78,7 @@ export function turnWarningsIntoErrors(diagnostics: readonly Diagnostic[]): read
   );
 }
 
-/** Truncates the list, keeping the most severe diagnostics in their original order. */
+/** Shortens a list of diagnostics. The most severe diagnostics are kept, in their original order. */
 export function limitDiagnostics(
   diagnostics: readonly Diagnostic[],
   most: number,

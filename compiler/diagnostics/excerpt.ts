@@ -14,7 +14,7 @@ interface Marked {
   readonly end: number;
 }
 
-/** Returns the source line and its caret line, or null if the position is out of range. */
+/** Returns a line of the source file, with carets below the problem. Returns null if the position is out of range. */
 export function formatExcerpt(
   text: string,
   { line, column, end }: Marked,
@@ -34,6 +34,7 @@ export function formatExcerpt(
   ];
 }
 
+/** Returns the offset from which to show a long line, so that the problem at offset `start` stays visible. */
 function findExcerptStart(content: string, start: number): number {
   if (content.length <= maxWidth) return 0;
   return alignToCharacter(

@@ -23,7 +23,7 @@ export function failBecause(reason: string): Result<never, Reason> {
   return { ok: false, reason };
 }
 
-/** With --strict, a result that has warnings is a failure. */
+/** Turns a successful result into a failure if it has warnings and the user has passed --strict. */
 export function failOnWarningsIfStrict<Success extends Diagnosed>(
   result: Result<Success>,
   strict: boolean,
@@ -49,10 +49,12 @@ export interface Report<Value> extends Diagnosed {
   readonly diff?: string;
 }
 
+/** Returns the report of a command that has found problems, with exit status 1. */
 export function reportProblems(diagnostics: readonly Diagnostic[]): Report<never> {
   return { exit: 1, diagnostics, result: null };
 }
 
+/** Returns the report of a command that could not run, with exit status 2. */
 export function reportCannotRun(diagnostics: readonly Diagnostic[]): Report<never> {
   return { exit: 2, diagnostics, result: null };
 }

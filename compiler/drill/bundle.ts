@@ -23,9 +23,9 @@ import { resolveLoss } from './loss.ts';
 export interface DrillBundle {
   readonly files: readonly Entry[];
   readonly plan: Plan;
-  /** The first possible recovery host that survives the incident. */
+  /** The drill's recovery host: the first server that survives the incident and that the bundle can recover on. */
   readonly recoveryHost: string;
-  /** The ids of the hosts that `--lost` stands for. */
+  /** The ids of the hosts that `--lost` names, directly or through their zone. */
   readonly lost: readonly string[];
   /**
    * Whether this release of plan compiled the bundle. Scripts of another release may use commands that the simulation
@@ -34,6 +34,7 @@ export interface DrillBundle {
   readonly isCurrent: boolean;
 }
 
+/** Reads a bundle directory, or compiles an inventory, for a drill. `names` has the hosts and zones from --lost. */
 export async function loadBundle(
   path: string,
   names: readonly string[],

@@ -9,7 +9,7 @@ import { createLogDirectory, saveLogs } from './logs.ts';
 import { findPartitionBlocker } from './loss.ts';
 import { playDrill } from './play.ts';
 import { openSandbox } from './sandbox.ts';
-import { runShells } from './shell.ts';
+import { runInteractiveShells } from './shell.ts';
 import { findShellError } from './shell-errors.ts';
 import {
   chooseIncident,
@@ -98,7 +98,7 @@ async function conductDrill(
     );
   } else {
     print('You are in the bundle. To read its runbook: more RUNBOOK.md\n');
-    runShells(incident, getBundleDirectory(bundle.plan), print);
+    runInteractiveShells(incident, getBundleDirectory(bundle.plan), print);
     const error = findShellError(readWorld('screen'));
     if (error !== undefined) blockers.push(`a script has a bug: ${error}`);
   }

@@ -36,7 +36,7 @@ export interface Replica {
 export interface Incident {
   readonly orchestrator: 'swarm' | 'systemd';
   readonly hosts: readonly Host[];
-  /** The host on which the operator begins, and what the incident did to it. */
+  /** The host on which the operator begins. The field `condition` says what the incident did to that host. */
   readonly firstHost: string;
   readonly condition:
     | 'running'

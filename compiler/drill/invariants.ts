@@ -17,10 +17,10 @@ export class Finding extends Error {}
 /**
  * Throws if the simulation has recorded a safety violation:
  * - split brain
- * - moving data that is in use
- * - stopping a voting member that quorum needs
- * With injected faults (`wasDisturbed`), stopping a needed member is excused. Another member can then fail just after
- * the script has checked quorum.
+ * - a script has moved data that was in use
+ * - a script has stopped a voting member that quorum needed
+ * The last violation is excused if the test has injected faults (`wasDisturbed`). Such a fault can stop another member
+ * just after the script has checked quorum.
  */
 export function checkNoSafetyViolation(wasDisturbed: boolean): void {
   const [violation] = ['unsupported', 'violations']
@@ -43,7 +43,8 @@ export function checkShellErrors(output: string): void {
 }
 
 /**
- * Throws if a script refused to run, but had already changed something. Working copies in plan-recovery/ do not count.
+ * Throws if a script refused to run, but had already changed something. Changes to the scripts' own working files in
+ * plan-recovery/ do not count.
  */
 export function checkRefusalChangedNothing({ status, calls }: Result): void {
   if (![64, 69, 77, 78].includes(status)) return;
@@ -62,10 +63,12 @@ function changesOnlyWorkingCopies(command: string): boolean {
   return /^(?:mkdir |(?:rm|cp|chown|chmod|etcd|etcdutl) .*plan-recovery\/)/u.test(command);
 }
 
-function getCurrentCluster(): string {
+/** Returns the simulation's name for the current etcd cluster. The cluster from before the incident is `old`. */
+function getCurrentEtcdCluster(): string {
   return readWorld('state/current') || 'old';
 }
 
+/** Throws unless the original cluster has a leader. Call this when a script reports that quorum is not lost. */
 export function checkQuorumReturned({ hosts }: Incident): void {
   if (!hosts.some(({ id }) => readHost(id, 'cp') === 'intact')) {
     throw new Finding(
@@ -81,12 +84,12 @@ export function checkNoWorkRemains(incident: Incident, recoveryHost: string): vo
 }
 
 /**
- * Returns the incident with every retired host marked as `gone`. The operator may retire a host even if a replacement
- * machine is available, and that must not count as unfinished work.
+ * Returns a copy of the incident in which every host that the operator has retired is marked as `gone`. The operator
+ * may retire a host although a replacement machine is available. The unused machine must not count as unfinished work.
  */
 export function markRetiredHostsGone(incident: Incident): Incident {
   const isRetired = (id: string) =>
-    readWorld(`state/keys/${getCurrentCluster()}/plan-recovery%retired%${id}`) !== '';
+    readWorld(`state/keys/${getCurrentEtcdCluster()}/plan-recovery%retired%${id}`) !== '';
   const hosts = incident.hosts.map((host) =>
     isRetired(host.id) ? { ...host, outcome: 'gone' as const } : host,
   );
@@ -103,7 +106,7 @@ export function listUnfinishedWork(
   const correctedInventory = readWorld(
     `disk/${recoveryHost}${readHost(recoveryHost, 'data')}/plan-recovery/inventory.json`,
   );
-  const cluster = getCurrentCluster();
+  const cluster = getCurrentEtcdCluster();
   const members = readLines(`state/members/${cluster}`).map((line) => line.split('|')[2]);
   const removalRecord = readWorld(`state/keys/${cluster}/plan-recovery%removed%app`);
   const problems: string[] = [];
@@ -152,7 +155,7 @@ interface Write {
   readonly holders: readonly string[];
 }
 
-function readWrites(): readonly Write[] {
+function readAcknowledgedWrites(): readonly Write[] {
   return readLines('acknowledged').map((line) => {
     const [id = '', cluster = '', revision, ...holders] = line.split(' ');
     return { id, cluster, revision: Number(revision), holders };
@@ -160,8 +163,8 @@ function readWrites(): readonly Write[] {
 }
 
 /**
- * Lists the acknowledged etcd writes that the recovery may lose. A loss is allowed if the script has announced it, or
- * if the operator has accepted it with an option.
+ * Lists the acknowledged etcd writes whose loss the operator knows about. Either the script has announced the loss, or
+ * the operator has accepted it with an option.
  */
 export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
@@ -169,7 +172,7 @@ export function findReportedLosses(commandLine: string, { output }: Result): rea
   const ownDataRevision = revisionIn(/^At risk: any change after revision (\d+)/mu);
   const isLost = (host: string) =>
     readHost(host, 'state') !== 'alive' || readHost(host, 'power') === 'off';
-  return readWrites()
+  return readAcknowledgedWrites()
     .filter(
       ({ cluster, revision, holders }) =>
         revision > backupRevision ||
@@ -186,7 +189,7 @@ export function listLostWrites({ hosts }: Incident): readonly Write[] {
     .filter(({ id, mode }) => mode === 'server' && isServing(id))
     .map(({ id }) => readWorld(`disk/${id}${readHost(id, 'data')}/etcd/member/snap/db`))
     .map((database) => /^writes=(.*)/mu.exec(database)?.[1]?.split(' ') ?? []);
-  return readWrites().filter(({ id }) => copies.some((kept) => !kept.includes(id)));
+  return readAcknowledgedWrites().filter(({ id }) => copies.some((kept) => !kept.includes(id)));
 }
 
 /** Throws if an acknowledged etcd write was lost without the operator being told. */

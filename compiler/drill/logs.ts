@@ -8,7 +8,7 @@ import { fail, type Result } from '../diagnostics/result.ts';
 import { shell } from '../io/process.ts';
 import { getErrorMessage } from '../io/read.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
-import { buildCommand } from './world.ts';
+import { buildSimulationCommand } from './world.ts';
 
 /**
  * Creates the directory for --logs, or returns a diagnostic. This runs before the drill, so that a bad path is reported
@@ -51,7 +51,7 @@ export async function saveLogs(
 async function readLog({ id, dataDirectory }: Host): Promise<string> {
   const code = 'if [[ -f "$WORLD/$1" ]]; then cat -- "$WORLD/$1"; fi';
   const path = `disk/${id}${dataDirectory}/plan-recovery/log`;
-  const { ok, stdout, stderr } = await shell`${buildCommand(code, path)}`;
+  const { ok, stdout, stderr } = await shell`${buildSimulationCommand(code, path)}`;
   if (!ok) throw new Error(`could not read the log of ${id}: ${stderr}`);
   return stdout;
 }

@@ -9,8 +9,8 @@ import { parseStoredInventory, reconstructInventory } from '../plan/source.ts';
 import { type Incident, wasPartitioned } from './incident.ts';
 
 /**
- * Resolves `--lost` to hosts. The bundle is deliberately not compiled for this loss, because in a real incident the
- * operator has only the pre-incident bundle.
+ * Converts the host and zone names in `--lost` to host ids. The drill deliberately does not recompile the bundle with
+ * those hosts as lost. In a real incident, the operator also has only the bundle that was compiled beforehand.
  */
 export function resolveLoss(
   plan: Plan,

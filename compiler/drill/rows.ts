@@ -1,4 +1,5 @@
-// Checks that a simulated recovery loses no row without telling the operator. Only the node with a replica is checked.
+// Checks that a simulated recovery loses no row without telling the operator. The check covers only the simulation's
+// one database node that has a replica.
 
 import { pluralize } from '../text/pluralize.ts';
 import type { Incident } from './incident.ts';
@@ -21,18 +22,18 @@ function getInstanceDirectory(host: string): string {
   return `disk/${host}${readHost(host, 'data')}/instances/db-1`;
 }
 
-function readRows(host: string, directory = 'pgdata'): readonly string[] {
+function readCommittedRows(host: string, directory = 'pgdata'): readonly string[] {
   return readLines(`${getInstanceDirectory(host)}/${directory}/commits`);
 }
 
 export function readSetAsideRows(host: string): readonly string[] {
   return listWorld(getInstanceDirectory(host))
     .filter((name) => name.startsWith('pgdata.set-aside'))
-    .flatMap((name) => readRows(host, name));
+    .flatMap((name) => readCommittedRows(host, name));
 }
 
-/** Maps each instance of the node with a replica to that instance's host. */
-function readInstances(): ReadonlyMap<string, string> {
+/** Returns the host of each instance, for the simulated database node that has a replica. */
+function readInstanceHosts(): ReadonlyMap<string, string> {
   const entries = listWorld('state/instance').map((id) => [
     id,
     ...readWorld(`state/instance/${id}`).split(' '),
@@ -52,7 +53,7 @@ export function startTrackingRows({ hosts, firstHost, rejoin }: Incident): Ledge
   const kept = hosts
     .filter(({ id, mode }) => id === firstHost || mode === 'client' || rejoin !== 'guide')
     .filter(({ outcome }) => outcome === 'alive' || outcome === 'returning')
-    .flatMap(({ id }) => readRows(id));
+    .flatMap(({ id }) => readCommittedRows(id));
   return {
     destroyed: new Set(readLines('acknowledged-rows').filter((row) => !kept.includes(row))),
     unsent: readWorld('state/unsent-row'),
@@ -62,6 +63,7 @@ export function startTrackingRows({ hosts, firstHost, rejoin }: Incident): Ledge
   };
 }
 
+/** Notes in `ledger` whether a command has held or promoted the node, and which hosts its data-loss warnings name. */
 export function trackRowWarnings(ledger: Ledger, commandLine: string, { output }: Result): void {
   ledger.wasHeld ||= /^Holding /mu.test(output);
   ledger.hasForcedPromotion ||= commandLine.includes('--promote');
@@ -72,20 +74,20 @@ export function trackRowWarnings(ledger: Ledger, commandLine: string, { output }
 
 /** Throws if the scripts report the database as `ok`, although the node's instances have different rows. */
 export function checkOkMeansEqualRows({ output }: Result): void {
-  const instances = readInstances();
+  const instances = readInstanceHosts();
   if (!/^app +ok /mu.test(output) || instances.size === 0) return;
-  const copies = new Set([...instances.values()].map((host) => readRows(host).join()));
+  const copies = new Set([...instances.values()].map((host) => readCommittedRows(host).join()));
   if (copies.size > 1)
     throw new Finding(`"ok", but the instances differ: ${[...copies].join(' and ')}`);
 }
 
 /**
  * Throws if the primary lacks an acknowledged row that survived the incident on some disk. There are two exceptions:
- * - An ordinary failover has lost the row.
- * - A warning has named the row's host, and that host's data has been set aside.
+ * - The row was lost in an ordinary failover.
+ * - A script has warned about the host with the row, and that host's data has been set aside.
  */
 export function checkRows(ledger: Ledger): void {
-  if (readInstances().size === 0) return;
+  if (readInstanceHosts().size === 0) return;
   const missing = listMissingRows();
   if (missing === null) throw new Finding('"finished", but the node with a replica has no primary');
   const setAside = [...ledger.namedHosts].flatMap(readSetAsideRows);
@@ -100,9 +102,9 @@ export function checkRows(ledger: Ledger): void {
 
 /** Returns the acknowledged rows that the primary lacks, or null if there is no primary. */
 export function listMissingRows(): readonly string[] | null {
-  const primary = readInstances().get(readWorld('state/primary'));
+  const primary = readInstanceHosts().get(readWorld('state/primary'));
   if (primary === undefined) return null;
-  return readLines('acknowledged-rows').filter((row) => !readRows(primary).includes(row));
+  return readLines('acknowledged-rows').filter((row) => !readCommittedRows(primary).includes(row));
 }
 
 /**

@@ -33,8 +33,9 @@ const variables = [
 const namespaces = ['--user', '--mount', '--net', '--pid', '--ipc', '--uts'];
 
 /**
- * A command prefix that switches to the user nobody. Root would still own the computer's files inside the namespaces.
- * CAP_SYS_ADMIN is kept only to create the user namespace, and gives no power over the computer afterwards.
+ * A command prefix that switches to the user nobody. Without it, a drill that root starts would own the computer's
+ * files even inside the sandbox. CAP_SYS_ADMIN is kept only to create the user namespace, and gives no power over the
+ * computer afterwards.
  */
 const becomeNobody = [
   'setpriv',
@@ -90,7 +91,7 @@ export async function openSandbox(): Promise<Result<{ close: () => void }, Reaso
 }
 
 /** Copies the simulation's code into the sandbox, and sets it up there. */
-export function installWorld(): void {
+export function installSimulation(): void {
   copyIn(
     '/drill/suite/world',
     listFiles(sources).map((path) => ({

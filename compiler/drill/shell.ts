@@ -4,7 +4,13 @@ import { shell as start } from '../io/process.ts';
 import type { Incident } from './incident.ts';
 import { isServing } from './invariants.ts';
 import { describeIncident } from './stage.ts';
-import { beginCommand, buildCommand, changeWorld, readAndClearLines, readHost } from './world.ts';
+import {
+  beginCommand,
+  buildSimulationCommand,
+  changeWorld,
+  readAndClearLines,
+  readHost,
+} from './world.ts';
 
 const help = `Start with bash triage.sh, then run bash recover.sh and follow its advice.
 Of Docker, systemd and Postgres, only what the scripts use is simulated. Type each of these on a line of its own:
@@ -25,7 +31,8 @@ const switches = new Map([
 
 const isOn = (host: string): boolean => readHost(host, 'power') === 'on';
 
-export function runShells(
+/** Gives the user an interactive shell on one simulated host after another, until the user has logged out of all. */
+export function runInteractiveShells(
   incident: Incident,
   directory: string,
   print: (text: string) => void,
@@ -35,7 +42,7 @@ export function runShells(
   let logins = [incident.firstHost];
 
   function handleDrillCommand(verb: string, targets: readonly string[]): string {
-    if (verb === 'status') return hosts.map(describeHost).join('');
+    if (verb === 'status') return hosts.map(describeHostStatus).join('');
     if (verb !== 'ssh' && !switches.has(verb))
       return `${describeIncident(incident).join('\n')}\n\n${help}`;
     const named = targets.flatMap((target) =>
@@ -55,7 +62,7 @@ export function runShells(
       return 'You are logged in there. Go to another host first.\n';
     changeWorld(`for host in ${named.join(' ')}; do ${switches.get(verb)} "$host"; done; tick 20`);
     logins = logins.filter(isOn);
-    return named.map(describeHost).join('');
+    return named.map(describeHostStatus).join('');
   }
 
   print(`\n${help}\n`);
@@ -76,11 +83,14 @@ function runShell(host: string, directory: string): readonly string[] {
   const shell =
     '/drill/bin/script --quiet --command "exec bash --rcfile $WORLD_HOME/bashrc.bash" --append "$WORLD/screen"';
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" SHELL=/bin/bash TERM="$2" DRILL_DIRECTORY="$3" ${shell}`;
-  start({ sync: true, stdio: 'inherit' })`${buildCommand(code, host, terminal, directory)}`;
+  start({
+    sync: true,
+    stdio: 'inherit',
+  })`${buildSimulationCommand(code, host, terminal, directory)}`;
   return readAndClearLines('request').flatMap((line) => line.split(/[ ,]+/u));
 }
 
-function describeHost(host: string): string {
+function describeHostStatus(host: string): string {
   if (!isOn(host)) return `${host} is off\n`;
   return `${host} is on, and its Control Plane is ${isServing(host) ? '' : 'not '}serving\n`;
 }

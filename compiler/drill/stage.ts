@@ -15,7 +15,7 @@ import {
   type Replica,
   wasPartitioned,
 } from './incident.ts';
-import { copyIn, installWorld } from './sandbox.ts';
+import { copyIn, installSimulation } from './sandbox.ts';
 import {
   changeWorld,
   listWorld,
@@ -32,7 +32,10 @@ export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cl
 
 export const backupFile = '/drill/files/backup.tar';
 
-/** Chooses which hosts fail: those that `--lost` or the inventory names, or else just enough servers to lose quorum. */
+/**
+ * Chooses which hosts fail in a drill. These are the hosts that `--lost` or the inventory declares lost. If there are
+ * none, just enough servers fail to lose quorum.
+ */
 export function chooseIncident(
   { plan, recoveryHost, lost }: Pick<DrillBundle, 'plan' | 'recoveryHost' | 'lost'>,
   situation: Situation,
@@ -107,7 +110,7 @@ function placeReplica(
 /** Builds the simulated cluster, installs the bundle on it, and causes the incident. */
 export function setUpDrill({ files, plan }: DrillBundle, incident: Incident): void {
   const directory = getBundleDirectory(plan);
-  installWorld();
+  installSimulation();
   copyIn('/drill/bundle', files);
   // Treat a host without a state as `alive`. Otherwise the simulation would put no database node on a client host.
   const hosts = plan.cluster.hosts.map((host) => ({
@@ -141,8 +144,8 @@ export function setUpDrill({ files, plan }: DrillBundle, incident: Incident): vo
 }
 
 /**
- * Installs the start guard on every server, as set-up.sh does. The bundle's install-timer script cannot do that here,
- * because it insists on encrypting backups and reaching their off-host targets.
+ * Installs the start guard on every simulated server, as set-up.sh does on real servers. The bundle's install-timer
+ * script cannot be used here, because it requires backup encryption and a reachable off-host target.
  */
 function installStartGuards(): void {
   const source = new URL('templates/functions/04-service/systemd/start-guard.sh', packageRoot);

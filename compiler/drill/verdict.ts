@@ -14,7 +14,7 @@ import { changeWorld, readLines, readWorld } from './world.ts';
 export interface Verdict {
   readonly unfinished: readonly string[];
   readonly lost: readonly string[];
-  /** The rows that are missing from the cluster, but have been set aside for the operator to merge. */
+  /** The rows that the cluster lacks, but that survive in set-aside data. The operator can copy them back by hand. */
   readonly setAside: readonly string[];
   readonly unsafe: readonly string[];
 }

@@ -22,19 +22,30 @@ export function connectWorld(opened: Connection): void {
   connection = opened;
 }
 
-function getConnection(): Connection {
+function getSimulationConnection(): Connection {
   if (connection === undefined) throw new Error('no world is connected');
   return connection;
 }
 
 /** Returns the command that runs bash code in the simulation's namespaces, outside any simulated host. */
-export function buildCommand(code: string, ...parameters: readonly string[]): readonly string[] {
-  return [...getConnection().command, 'bash', '--norc', '-euc', code, 'bash', ...parameters];
+export function buildSimulationCommand(
+  code: string,
+  ...parameters: readonly string[]
+): readonly string[] {
+  return [
+    ...getSimulationConnection().command,
+    'bash',
+    '--norc',
+    '-euc',
+    code,
+    'bash',
+    ...parameters,
+  ];
 }
 
 /**
- * Bash code to run before each command on the simulated host in $1. It empties the log of calls to simulated programs,
- * and cleans up after any killed script.
+ * Bash code to run before each command on a simulated host, whose id is $1. The code empties the log of calls to
+ * simulated programs, and cleans up after any killed script.
  */
 export const beginCommand =
   'export WORLD_HOST="$1"; : >"$WORLD/journal"; rm -rf -- "$WORLD_MEMORY"/* "$WORLD"/processes/*';
@@ -48,26 +59,29 @@ export interface Result {
 
 /** Reads a file in the simulation's directory. Returns an empty string if the file is missing. */
 export function readWorld(path: string): string {
-  const file = join(getConnection().root, path);
+  const file = join(getSimulationConnection().root, path);
   return existsSync(file) ? readFileSync(file, 'utf8').trimEnd() : '';
 }
 
+/** Returns the non-empty lines of a file in the simulation's directory. */
 export function readLines(path: string): readonly string[] {
   return readWorld(path).split('\n').filter(Boolean);
 }
 
-/** Reads the lines of a file, and empties it. */
+/** Returns the lines of a file in the simulation's directory, and then empties the file. */
 export function readAndClearLines(path: string): readonly string[] {
   const lines = readLines(path);
   if (lines.length > 0) runOutsideSimulatedHosts('rm -- "$WORLD/$1"', [path]);
   return lines;
 }
 
+/** Lists the entries of a directory within the simulation's directory. */
 export function listWorld(path: string): readonly string[] {
-  const directory = join(getConnection().root, path);
+  const directory = join(getSimulationConnection().root, path);
   return existsSync(directory) ? readdirSync(directory) : [];
 }
 
+/** Writes a file in the simulation's directory. */
 export function writeWorld(path: string, text: string): void {
   runOutsideSimulatedHosts('echo "$2" >"$WORLD/$1"', [path, text]);
 }
@@ -84,7 +98,7 @@ export function runOutsideSimulatedHosts(
   input: Buffer | string = '',
 ): void {
   const run = shell({ sync: true, input, stdio: ['pipe', 'ignore', 'pipe'] });
-  const { ok, stderr } = run`${buildCommand(code, ...parameters)}`;
+  const { ok, stderr } = run`${buildSimulationCommand(code, ...parameters)}`;
   if (!ok || stderr !== '') throw new Error(`the world failed on "${code}": ${stderr}`);
 }
 
@@ -100,12 +114,15 @@ export function runOnHost(host: string, command: string): Result {
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" bash -c "exec 2>&1; $2"`;
   const run = shell({ sync: true, stdio: ['ignore', 'pipe', 'ignore'] });
   const { exitCode: status, stdout } =
-    run`timeout --signal KILL 30m ${buildCommand(code, host, command)}`;
+    run`timeout --signal KILL 30m ${buildSimulationCommand(code, host, command)}`;
   if (status === null) throw new Error(`"${command}" did not exit on ${host}`);
-  return collectResult(host, status, stdout);
+  return buildCommandResult(host, status, stdout);
 }
 
-/** Answers a script's prompts. It gets the output since the last answer, and returns what to type, if anything. */
+/**
+ * A function that answers a script's prompts. It receives the output since the last answer, and returns the text to
+ * type, if any.
+ */
 export type Reply = (screen: string) => string | undefined;
 
 /** Runs a command on a terminal of a simulated host. The output includes the typed answers, except Swarm tokens. */
@@ -118,7 +135,7 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
     timeout: '10m',
     timeoutSignal: 'SIGKILL',
   });
-  const child = run`${buildCommand(code, host, command)}`;
+  const child = run`${buildSimulationCommand(code, host, command)}`;
   let [output, screen] = ['', ''];
   try {
     for await (const text of child.stdout.setEncoding('utf8')) {
@@ -137,14 +154,14 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
   }
   const { exitCode: status } = await child;
   if (status === null) throw new Error(`"${command}" did not exit on ${host}: ${screen}`);
-  return collectResult(host, status, output + screen);
+  return buildCommandResult(host, status, output + screen);
 }
 
 export const controlC = '\u0003';
 
 const omitTimes = (output: string): string => output.replace(/^\d\d:\d\d:\d\d {2}/gmu, '');
 
-function collectResult(host: string, status: number, output: string): Result {
+function buildCommandResult(host: string, status: number, output: string): Result {
   return { status, output: omitTimes(output), calls: readCalls(host) };
 }
 

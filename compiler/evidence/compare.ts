@@ -12,7 +12,7 @@ export interface EvidenceFile {
 
 export interface ComparisonRequest {
   readonly files: readonly EvidenceFile[];
-  /** Hosts to exclude. */
+  /** The ids of hosts to leave out of the comparison. */
   readonly without: readonly string[];
   /** The current time, in seconds since the epoch. */
   readonly now: number;
@@ -24,7 +24,7 @@ const comparisonObject = z.object({
   /** The recommended recovery host, or null if there are problems. */
   host: z.string().nullable(),
   because: z.string().nullable(),
-  /** The recommended host's backup, if it has a higher revision than any etcd member. */
+  /** The recommended host's backup, if it has a higher revision than any etcd member. Otherwise null. */
   snapshot: z.object({ path: z.string(), revision: z.int() }).nullable(),
   ranking: z.array(
     z.object({

@@ -1,4 +1,5 @@
-// The output of triage.sh --json. A value that could not be determined is omitted, never false or 0.
+// Defines the triage report, which triage.sh --json prints. A value that could not be determined is omitted, and is
+// never reported as false or 0.
 
 import * as z from 'zod';
 import { absolutePath, hostMode, id, line, type ValueOf, word } from '../cluster/hosts.ts';
@@ -27,10 +28,10 @@ const memberState = z.enum([
 ]);
 const serviceState = z.enum(['running', 'gone', 'unknown']);
 const portState = z.enum(['open', 'closed', 'unreachable']);
-/** An HTTP status, or why there is none. */
+/** The HTTP status from a host's API, or the reason why the API gave no status. */
 const apiState = line.regex(/^([1-5]\d\d|refused|timeout|failed)$/u);
 
-/** What a member reports about itself. raftIndex is its applied index. */
+/** What an etcd member reports about itself. `raftIndex` is the index of the last Raft entry that it has applied. */
 const memberFields = {
   etcd: memberState.optional(),
   /** The error, if the query failed. */
@@ -56,7 +57,8 @@ const addressObject = z.strictObject({
 });
 
 /**
- * What this host's probes found out about one host. If several addresses answer, the most informative answer is used.
+ * What triage.sh has found out about one host of the cluster. If the host answers at several addresses, the most
+ * informative answer is used.
  */
 const hostObject = z.strictObject({
   ...memberFields,
@@ -112,7 +114,7 @@ const snapshotObject = z.strictObject({
   /** The storage version of etcd. */
   storage: line.optional(),
   checksum: z.enum(['good', 'bad']).optional(),
-  /** The fingerprint of the backup's CA certificate. Omitted if this host has a different CA. */
+  /** The fingerprint of the backup's CA certificate. Omitted if this host has a different CA than the backup. */
   ca: sha256.optional(),
 });
 
@@ -189,7 +191,7 @@ export const evidenceObject = z.strictObject({
   /** The database nodes that a recovery keeps read-only, as DATABASE:NODE. */
   holds: z.array(line).optional(),
   findings: z.array(findingObject),
-  /** Probes that timed out. */
+  /** The names of the queries that timed out while triage.sh was collecting facts. */
   unanswered: z.array(word),
 });
 export type Evidence = ValueOf<typeof evidenceObject>;

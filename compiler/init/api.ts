@@ -1,4 +1,4 @@
-// Queries the Control Plane API. Every request is a GET, has a timeout and bypasses proxies.
+// Queries the Control Plane API. Every request uses GET, has a timeout and bypasses proxies.
 
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
@@ -27,11 +27,11 @@ interface ApiProblem {
 
 const maxResponseBytes = 16 * 1024 * 1024;
 
-/** Fetches the hosts, the cluster ID and the version. */
+/** Fetches the list of hosts, the cluster ID and the Control Plane's version from the API. */
 export async function readApiFacts(access: Access): Promise<Result<{ facts: Facts }>> {
   const source = access.url.origin;
-  const unusable = checkCertificates(access.certificates);
-  if (unusable !== null) return failToQuery(access, unusable);
+  const unusable = checkClientCertificate(access.certificates);
+  if (unusable !== null) return createQueryFailure(access, unusable);
   const response = await fetchJson(access, '/v1/hosts');
   if (!response.ok) return response;
   const read =
@@ -39,7 +39,7 @@ export async function readApiFacts(access: Access): Promise<Result<{ facts: Fact
       ? failBecause('it is not JSON')
       : readHostFacts(response.value, source);
   if (!read.ok) {
-    return failToQuery(access, {
+    return createQueryFailure(access, {
       what: `invalid response from ${source}/v1/hosts: ${read.reason}`,
       why: 'The inventory is built from the list of hosts.',
       remedy: 'Check that this is the address of a Control Plane API.',
@@ -48,10 +48,11 @@ export async function readApiFacts(access: Access): Promise<Result<{ facts: Fact
   return { ok: true, facts: await addClusterFacts(access, read.facts) };
 }
 
-function failToQuery({ url }: Access, problem: ApiProblem): Result<never> {
+function createQueryFailure({ url }: Access, problem: ApiProblem): Result<never> {
   return fail(createDiagnostic('INIT001', url.origin, problem));
 }
 
+/** Adds the cluster ID, the Control Plane's version and the API port to the facts from the list of hosts. */
 async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
   // The cluster ID and the version are optional, so a failure here only leaves a placeholder in the inventory.
   const [cluster, version] = await Promise.all([
@@ -79,7 +80,7 @@ async function addClusterFacts(access: Access, facts: Facts): Promise<Facts> {
 }
 
 /** Returns what is wrong with the client certificate or its key, or null if both are usable. */
-function checkCertificates(certificates: Access['certificates']): ApiProblem | null {
+function checkClientCertificate(certificates: Access['certificates']): ApiProblem | null {
   const { cert = '', key = '' } = certificates;
   const why = 'The API was not queried, because TLS needs a certificate and its key.';
   try {
@@ -117,7 +118,7 @@ function checkCertificates(certificates: Access['certificates']): ApiProblem | n
   }
 }
 
-/** Whether a URL names one of these addresses, in any spelling. */
+/** Whether a URL's host is one of `addresses`. Different spellings of the same address count as equal. */
 function matchesAddress({ hostname }: URL, addresses: HostFacts['addresses'] = []): boolean {
   return addresses.some((address) => {
     const url = `http://${address.includes(':') ? `[${address}]` : address}`;
@@ -152,7 +153,7 @@ function fetchJson(access: Access, path: string): Promise<ApiResponse> {
       request.destroy();
       resolve(result);
     };
-    const abort = (problem: ApiProblem) => end(failToQuery(access, problem));
+    const abort = (problem: ApiProblem) => end(createQueryFailure(access, problem));
     const timer = setTimeout(() => abort(describeTimeout(address, connected, limit)), limit);
     request.on('socket', (socket) => {
       socket.on(secure ? 'secureConnect' : 'connect', () => {
@@ -174,14 +175,14 @@ function fetchJson(access: Access, path: string): Promise<ApiResponse> {
       response.on('end', () => {
         const text = Buffer.concat(chunks).toString('utf8');
         if (response.statusCode === 200) end({ ok: true, value: tryParseJson(text) });
-        else abort(describeHttpError(address, describeStatus(response), text));
+        else abort(describeHttpError(address, describeHttpStatus(response), text));
       });
     });
     request.end();
   });
 }
 
-function describeStatus({ statusCode, headers }: IncomingMessage): string {
+function describeHttpStatus({ statusCode, headers }: IncomingMessage): string {
   const { location } = headers;
   return `status ${statusCode}${location === undefined ? '' : `, redirecting to ${location.slice(0, 200)}`}`;
 }

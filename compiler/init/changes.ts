@@ -23,7 +23,7 @@ export function compareWithCluster(inventory: Inventory, facts: Facts): Comparis
     .filter(({ id }) => !inventory.hosts.some((host) => host.id === id))
     .map(({ id }) => `${id} is in the cluster but not in the inventory`);
   const notCompared: string[] = [];
-  for (const setting of listClusterSettings(inventory, facts)) {
+  for (const setting of listClusterSettingsToCompare(inventory, facts)) {
     if (setting.actual === undefined) notCompared.push(setting.name);
     else if (setting.actual !== setting.expected) differences.push(describeDifference(setting));
   }
@@ -35,7 +35,7 @@ export function compareWithCluster(inventory: Inventory, facts: Facts): Comparis
       differences.push(`${host.id} is no longer in the cluster`);
       continue;
     }
-    for (const setting of listHostSettings(host, reported)) {
+    for (const setting of listHostSettingsToCompare(host, reported)) {
       if (setting.actual === undefined) {
         skippedHosts.set(setting.name, [...(skippedHosts.get(setting.name) ?? []), host.id]);
       } else if (setting.actual !== setting.expected) {
@@ -53,14 +53,17 @@ function describeDifference({ name, expected, actual }: Setting): string {
   return `${name} is ${actual} in the cluster but ${expected} in the inventory`;
 }
 
-function listClusterSettings({ orchestrator, api }: Inventory, facts: Facts): readonly Setting[] {
+function listClusterSettingsToCompare(
+  { orchestrator, api }: Inventory,
+  facts: Facts,
+): readonly Setting[] {
   return [
     { name: 'orchestrator', expected: orchestrator, actual: facts.orchestrator },
     { name: 'api.scheme', expected: api.scheme, actual: facts.scheme },
   ];
 }
 
-function listHostSettings(host: Host, reported: HostFacts): readonly Setting[] {
+function listHostSettingsToCompare(host: Host, reported: HostFacts): readonly Setting[] {
   // The inventory's first address must be one of the host's peer addresses. Scripts reach etcd at that address, and
   // etcd's certificate covers only the peer addresses.
   const [address] = host.addresses;

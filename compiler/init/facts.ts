@@ -6,7 +6,7 @@ import type { HostMode } from '../cluster/hosts.ts';
 export interface HostFacts {
   readonly id?: string;
   readonly addresses?: readonly string[];
-  /** The subset of the addresses that etcd uses. */
+  /** Those of the host's addresses that etcd uses. */
   readonly peerAddresses?: readonly string[];
   readonly mode?: HostMode;
   readonly dataDirectory?: string;
@@ -17,7 +17,7 @@ export interface HostFacts {
   readonly serviceKey?: string;
   /** The id of the host's Swarm node. */
   readonly node?: string;
-  /** Sentences for the host's notes. */
+  /** Sentences for the `notes` field of this host in the inventory. */
   readonly remarks?: readonly string[];
 }
 

@@ -59,9 +59,9 @@ export async function initInventory(
   const { out } = request;
   if (exists(out)) return reportCannotRun([describeExistingFile(out)]);
   const around = findEnclosingBundle(out);
-  if (around !== null) return reportCannotRun([describeInsideBundle(out, around)]);
+  if (around !== null) return reportCannotRun([describeOutputInsideBundle(out, around)]);
   const sources = new Map<string, string>();
-  const results = await readSources(request, sources);
+  const results = await readClusterInputs(request, sources);
   const problems = listFailures(results);
   const facts = results.flatMap((each) => (each.ok ? [each.facts] : []));
   if (problems.length > 0) {
@@ -104,7 +104,7 @@ export async function compareInventory(
   const parsed = parseInventory(text, file);
   const sources = new Map([[file, text]]);
   if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
-  const [source] = await readSources(request, sources);
+  const [source] = await readClusterInputs(request, sources);
   if (!source?.ok) return { ...reportCannotRun(source?.diagnostics ?? []), sources };
   const { differences, notCompared } = compareWithCluster(parsed.inventory, source.facts);
   const why = 'A bundle compiled from this inventory does not match the cluster.';
@@ -121,7 +121,8 @@ export async function compareInventory(
 
 type Source = Result<{ facts: Facts }>;
 
-async function readSources(
+/** Reads what each input of `plan init` says about the cluster: the API, a saved list of hosts, and a stack file. */
+async function readClusterInputs(
   { api, hostsFile, stackFile }: InitRequest,
   sources: Map<string, string>,
 ): Promise<readonly Source[]> {
@@ -182,8 +183,8 @@ function createFile(file: string, text: string): void {
 }
 
 /**
- * Writes the inventory's JSON Schema, and returns its path. The schema only helps editors, so an existing file or a
- * write error just returns null.
+ * Writes the inventory's JSON Schema file, and returns its path. Returns null if the file already exists or cannot be
+ * written. That is not an error, because the schema only helps editors.
  */
 function writeSchema(file: string): string | null {
   try {
@@ -202,7 +203,7 @@ function describeExistingFile(file: string): Diagnostic {
   });
 }
 
-function describeInsideBundle(file: string, bundle: string): Diagnostic {
+function describeOutputInsideBundle(file: string, bundle: string): Diagnostic {
   return createDiagnostic('INIT005', file, {
     what: `${file} would be inside the bundle ${bundle}`,
     why: 'That bundle would no longer match its review.',

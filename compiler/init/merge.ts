@@ -40,11 +40,11 @@ export function buildInventory(
   return {
     $schema: './inventory.schema.json',
     cluster: given.cluster ?? chooseClusterName(sources),
-    notes: buildNotes(sources, hosts, given),
+    notes: buildInventoryNotes(sources, hosts, given),
     ...(orchestrator === 'swarm' || orchestrator === null ? {} : { orchestrator }),
     ...(orchestrator === 'systemd' ? {} : { swarm }),
     api: { scheme, ...(scheme === 'https' ? certificates : {}) },
-    hosts: hosts.map(({ all }) => buildHost(all, hint)),
+    hosts: hosts.map(({ all }) => buildInventoryHost(all, hint)),
     before: backupQuestions,
   };
 }
@@ -61,33 +61,36 @@ const backupQuestions = {
   ],
 };
 
-/** Returns a hint on where to find a setting. `fallback` is the setting's default, and is omitted for paths. */
+/**
+ * Returns text that tells the user where to look up a setting. The argument `fallback` is the setting's default, and is
+ * omitted for paths.
+ */
 type Hint = (variable: string, fallback?: string | number) => string;
 
 const hintForSwarm: Hint = (variable, fallback) => {
   const note =
     fallback === undefined ? 'use the host path, Source in Mounts' : `default ${fallback}`;
-  return `on the host: docker inspect CONTAINER (${variable} in Env, or ${toConfigKey(variable)} in its config file; ${note})`;
+  return `on the host: docker inspect CONTAINER (${variable} in Env, or ${convertVariableToConfigKey(variable)} in its config file; ${note})`;
 };
 
 const hintForSystemd: Hint = (variable, fallback) => {
   const note = fallback === undefined ? '' : `; default ${fallback}`;
-  return `on the host: cat /etc/pgedge-control-plane/config.json (${toConfigKey(variable)}, unless the unit sets ${variable}${note})`;
+  return `on the host: cat /etc/pgedge-control-plane/config.json (${convertVariableToConfigKey(variable)}, unless the unit sets ${variable}${note})`;
 };
 
-function toConfigKey(variable: string): string {
+function convertVariableToConfigKey(variable: string): string {
   return variable.replace('PGEDGE_', '').replaceAll('__', '.').toLowerCase();
 }
 
-/** What each source reports about one host. */
+/** What each input of `plan init` (the API or a file) reports about one host. */
 interface HostGroup {
   readonly id: string | null;
   readonly all: readonly (HostFacts & { readonly source: string })[];
 }
 
 /**
- * Groups the facts by host, sorted by id. The API's list decides which hosts exist. Without that list, the stack file
- * decides.
+ * Groups the facts by host, sorted by id. The hosts are those that the API lists. If there is no list from the API,
+ * they are those in the stack file.
  */
 function groupByHost(sources: readonly Facts[]): readonly HostGroup[] {
   const all = sources.flatMap(({ source, authority, hosts }) =>
@@ -102,7 +105,7 @@ function groupByHost(sources: readonly Facts[]): readonly HostGroup[] {
   return [...named, ...nameless.map((host) => ({ id: null, all: [host] }))];
 }
 
-function buildHost(all: HostGroup['all'], hint: Hint): unknown {
+function buildInventoryHost(all: HostGroup['all'], hint: Hint): unknown {
   const id = mergeFact(all, 'id', hint('PGEDGE_HOST_ID', 'hostname -s'));
   const key = all.find(({ serviceKey }) => serviceKey !== undefined)?.serviceKey;
   const node = all.find((host) => host.node !== undefined)?.node;
@@ -138,7 +141,8 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
       etcdClient: port('etcdClientPort', 'PGEDGE_ETCD_SERVER__CLIENT_PORT', 2379),
       etcdPeer: port('etcdPeerPort', 'PGEDGE_ETCD_SERVER__PEER_PORT', 2380),
     },
-    // By default a service is named after its host, so ask only if the stack file uses another name.
+    // By default, a Swarm service is named after its host. So ask the user for the service's name only if the stack
+    // file uses another name.
     ...(key === undefined || key === id
       ? {}
       : {
@@ -152,7 +156,7 @@ function buildHost(all: HostGroup['all'], hint: Hint): unknown {
   };
 }
 
-/** Returns the value on which all sources agree. If the value is missing or disputed, returns a placeholder instead. */
+/** Returns a setting's value if all inputs agree on it. Returns a placeholder if it is missing or they disagree. */
 function mergeFact<Source extends { readonly source: string }, Key extends keyof Source>(
   sources: readonly Source[],
   key: Key,
@@ -179,7 +183,8 @@ function chooseClusterName(sources: readonly Facts[]): string {
   return createPlaceholder('choose a name: at most 40 lower-case letters, digits and hyphens');
 }
 
-function buildNotes(
+/** Returns the inventory's `notes` text. It names the inputs, and any of their hosts that are not in the cluster. */
+function buildInventoryNotes(
   sources: readonly Facts[],
   hosts: readonly HostGroup[],
   { writtenBy }: InventoryOptions,

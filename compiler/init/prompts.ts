@@ -19,14 +19,14 @@ type Path = readonly (string | number)[];
 interface Question {
   readonly path: Path;
   readonly hint: string;
-  /** Whether the answer becomes the only item of a list. */
+  /** Whether the setting is a list. The answer then becomes the list's only item. */
   readonly isList: boolean;
 }
 
 /** Prompts for each placeholder, and returns the inventory with the answers. A skipped placeholder is kept. */
 export async function promptForMissingValues(draft: string, prompter: Prompter): Promise<string> {
   let text = draft;
-  for (const question of listQuestions(JSON.parse(draft))) {
+  for (const question of listPlaceholderQuestions(JSON.parse(draft))) {
     const answered = await askUntilValid(text, question, prompter);
     if (answered === null) break;
     text = answered;
@@ -34,12 +34,13 @@ export async function promptForMissingValues(draft: string, prompter: Prompter):
   return text;
 }
 
-function listQuestions(value: unknown, path: Path = []): readonly Question[] {
+/** Finds every `??` placeholder in a parsed inventory, and returns a question for each. */
+function listPlaceholderQuestions(value: unknown, path: Path = []): readonly Question[] {
   const isList = Array.isArray(value);
   const hint = getPlaceholderHint(isList ? value[0] : value);
   if (hint !== null) return [{ path, hint, isList }];
   const children = isList ? [...value.entries()] : Object.entries(asRecord(value));
-  return children.flatMap(([key, child]) => listQuestions(child, [...path, key]));
+  return children.flatMap(([key, child]) => listPlaceholderQuestions(child, [...path, key]));
 }
 
 async function askUntilValid(
@@ -47,14 +48,14 @@ async function askUntilValid(
   question: Question,
   { ask, say }: Prompter,
 ): Promise<string | null> {
-  const known = new Set(listProblems(text).map(({ what }) => what));
+  const known = new Set(listAnswerProblems(text).map(({ what }) => what));
   const tryAnswer = (value: unknown) => {
     const formattingOptions = { insertSpaces: true, tabSize: 2 };
     const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));
-    return { edited, problem: listProblems(edited).find(({ what }) => !known.has(what)) };
+    return { edited, problem: listAnswerProblems(edited).find(({ what }) => !known.has(what)) };
   };
-  // If backups are copied off the host, pressing Enter must not turn off their encryption. Enter then leaves the
-  // question about the encryption key open.
+  // If backups are copied off the host, pressing Enter must not turn off their encryption. In that case, Enter leaves
+  // the placeholder for the encryption key in place.
   const usual = findDefault(question.path);
   const isExposing = question.path.includes('recipients') && tryAnswer(usual).problem !== undefined;
   const fallback = isExposing ? undefined : usual;
@@ -78,12 +79,13 @@ function parseAnswer(answer: string, { path, isList }: Question): unknown {
 }
 
 /**
- * Diagnostics about a suspicious backup target, which make a prompt reject the answer. In an inventory file they are
- * only notes, because set-up.sh later tests the target on each server.
+ * The diagnostics for a backup target that looks like a mistake. A prompt rejects an answer that causes one of them. In
+ * an inventory file they are only notes, because set-up.sh later tests the target on each server.
  */
 const likelyMistakes: readonly Code[] = ['INV059', 'INV065'];
 
-function listProblems(text: string): readonly Diagnostic[] {
+/** Validates an inventory's text, and returns the diagnostics that can make a prompt reject an answer. */
+function listAnswerProblems(text: string): readonly Diagnostic[] {
   const { diagnostics } = parseInventory(text, 'inventory');
   return diagnostics.filter(({ code, severity }) =>
     severity === 'note' ? likelyMistakes.includes(code) : code !== 'INV061',

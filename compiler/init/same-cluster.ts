@@ -20,8 +20,8 @@ export function checkSameCluster([first, ...others]: readonly Facts[]): readonly
 }
 
 /**
- * Whether two sources may describe the same host. Many clusters have a host-1, so the addresses are compared too. A
- * missing value counts as a match.
+ * Whether two inputs of `plan init` may describe the same host. The addresses are compared as well as the ids, because
+ * many clusters have a host-1. A missing value counts as a match.
  */
 function mayBeSameHost(a: HostFacts, b: HostFacts): boolean {
   if (a.id !== undefined && b.id !== undefined && a.id !== b.id) return false;

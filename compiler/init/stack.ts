@@ -12,6 +12,7 @@ const findSocket = "docker context inspect --format '{{.Endpoints.docker.Host}}'
 
 type Values = Readonly<Record<string, unknown>>;
 
+/** Parses a stack file, and returns what its Control Plane services say about the hosts and the cluster. */
 export function readStackFacts(text: string, source: string): Result<{ facts: Facts }> {
   const parsed = parseYaml(text, source);
   if (!parsed.ok) return parsed;
@@ -33,7 +34,7 @@ export function readStackFacts(text: string, source: string): Result<{ facts: Fa
       }),
     );
   }
-  const all = found.map(([key, service]) => readService(key, service));
+  const all = found.map(([key, service]) => readServiceFacts(key, service));
   const facts: Facts = {
     source,
     authority: 'stack',
@@ -46,8 +47,8 @@ export function readStackFacts(text: string, source: string): Result<{ facts: Fa
 }
 
 /**
- * Finds the Control Plane's services by their image or their PGEDGE_ variables. Any other service with the same image
- * counts too.
+ * Finds the Control Plane's services in a stack file, by their image or their PGEDGE_ variables. A service also counts
+ * if it uses the same image as one of those services.
  */
 function findControlPlaneServices(services: Values): readonly (readonly [string, Values])[] {
   const all = Object.entries(services).map(([key, service]) => [key, asRecord(service)] as const);
@@ -69,13 +70,13 @@ function findControlPlaneServices(services: Values): readonly (readonly [string,
 /** Whether a service runs on several hosts. */
 function runsOnSeveralHosts({ deploy }: Values): boolean {
   const { mode, replicas, placement } = asRecord(deploy);
-  const isBound = readConstraints(placement).some((each) =>
+  const isBound = readPlacementConstraints(placement).some((each) =>
     /^\s*node\.(id|hostname)\s*==/u.test(each),
   );
   return !isBound && (mode === 'global' || Number(replicas ?? 1) > 1);
 }
 
-/** The facts that all services agree on. */
+/** Returns the cluster settings that have the same value in all services. */
 function keepAgreedFacts(all: readonly ClusterFacts[]): ClusterFacts {
   const [first = {}] = all;
   const agreed = Object.entries(first).filter(([key, value]) =>
@@ -85,10 +86,12 @@ function keepAgreedFacts(all: readonly ClusterFacts[]): ClusterFacts {
 }
 
 /**
- * Returns the Docker socket that all services use, or a placeholder if they differ. Other disputed settings are simply
- * left out, but a missing socket would silently get its default.
+ * Returns the Docker socket that all services use, or a placeholder if they differ. Other settings are simply left out
+ * if the services disagree. That would not work for the socket, which would then silently get its default.
  */
-function mergeDockerSockets(services: readonly ReturnType<typeof readService>[]): ClusterFacts {
+function mergeDockerSockets(
+  services: readonly ReturnType<typeof readServiceFacts>[],
+): ClusterFacts {
   const keyBySocket = new Map(
     services.flatMap(({ host, cluster: { dockerSocket } }) =>
       dockerSocket === undefined ? [] : [[dockerSocket, host.serviceKey] as const],
@@ -108,7 +111,8 @@ function mergeDockerSockets(services: readonly ReturnType<typeof readService>[])
 
 type ClusterFacts = Pick<Facts, 'scheme' | 'caCert' | 'clientCert' | 'clientKey' | 'dockerSocket'>;
 
-function readService(
+/** Extracts the host's settings and the cluster's settings from one Control Plane service in a stack file. */
+function readServiceFacts(
   key: string,
   service: Values,
 ): { readonly host: HostFacts; readonly cluster: ClusterFacts } {
@@ -154,7 +158,8 @@ function readService(
 }
 
 /**
- * Returns a service's addresses, peer addresses first. An inventory's first address must be in the host's certificate.
+ * Returns a service's addresses. etcd's peer addresses come first, because a host's first address in the inventory must
+ * be in the host's certificate.
  */
 function readAddresses(
   setting: (variable: string) => string | undefined,
@@ -221,12 +226,12 @@ function readDockerSocket({ volumes = [] }: Values, mounts: readonly Mount[]): s
 
 /** Returns the id of the Swarm node to which a placement constraint pins the service. */
 function readNodeId(deploy: unknown): string | undefined {
-  return readConstraints(asRecord(deploy).placement)
+  return readPlacementConstraints(asRecord(deploy).placement)
     .map((each) => /^\s*node\.id\s*==\s*([a-z0-9]+)\s*$/u.exec(each)?.[1])
     .find(Boolean);
 }
 
-function readConstraints(placement: unknown): readonly string[] {
+function readPlacementConstraints(placement: unknown): readonly string[] {
   const { constraints } = asRecord(placement);
   return Array.isArray(constraints) ? constraints.map(readScalar) : [];
 }

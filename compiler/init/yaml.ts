@@ -15,7 +15,7 @@ export const stackFileAdvice = {
   remedy: 'Pass the file that you deployed with "docker stack deploy -c FILE".',
 };
 
-/** The most values that YAML aliases may expand to. It is enough for a thousand services that share their settings. */
+/** The maximum number of values that YAML aliases may expand to. It allows a thousand services with shared settings. */
 const maxAliasedNodes = 200_000;
 
 /** Returns the value of a YAML document, with merge keys applied. */
@@ -56,7 +56,7 @@ function checkAliases(root: unknown): readonly AliasError[] {
   const sizes = new Map<unknown, number>();
   let aliasedNodes = 0;
 
-  function measureAlias(name: string, offset: number): number {
+  function countValuesInAlias(name: string, offset: number): number {
     const size = sizes.get(anchors.get(name));
     if (size === undefined) {
       const problem = anchors.has(name) ? 'contains an alias to itself' : 'is not defined';
@@ -70,16 +70,16 @@ function checkAliases(root: unknown): readonly AliasError[] {
     return size;
   }
 
-  function measureNode(node: unknown): number {
-    if (isAlias(node)) return measureAlias(node.source, node.range?.[0] ?? 0);
-    if (isPair(node)) return measureNode(node.key) + measureNode(node.value);
+  function countValuesInNode(node: unknown): number {
+    if (isAlias(node)) return countValuesInAlias(node.source, node.range?.[0] ?? 0);
+    if (isPair(node)) return countValuesInNode(node.key) + countValuesInNode(node.value);
     if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, node);
     let size = 1;
-    if (isCollection(node)) for (const item of node.items) size += measureNode(item);
+    if (isCollection(node)) for (const item of node.items) size += countValuesInNode(item);
     sizes.set(node, size);
     return size;
   }
 
-  measureNode(root);
+  countValuesInNode(root);
   return errors;
 }

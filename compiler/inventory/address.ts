@@ -36,7 +36,10 @@ export function parseLegacyAddress(text: string): string | null {
   return ip.IPv4.isValid(text) ? ip.IPv4.parse(text).toString() : null;
 }
 
-/** Returns why other hosts cannot use an address, such as a loopback or multicast address, or null if they can. */
+/**
+ * Returns why other hosts cannot connect to an address, for example because it is a loopback or multicast address.
+ * Returns null if the address is usable.
+ */
 export function findAddressProblem(
   address: string,
 ): { readonly code: Extract<Code, 'INV028' | 'INV050'>; readonly kind: string } | null {

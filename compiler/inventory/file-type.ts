@@ -9,7 +9,7 @@ export interface DetectedFileType {
 }
 
 /** Identifies JSON that is clearly not an inventory, such as a plan.json. Returns null if it may be an inventory. */
-export function detectJsonType(value: unknown, file: string): DetectedFileType | null {
+export function detectNonInventoryJson(value: unknown, file: string): DetectedFileType | null {
   if (Array.isArray(value)) return isHostList(value) ? describeHostsResponse(file) : null;
   if (!isObject(value)) return null;
   const { format, hosts, cluster, $schema, properties } = value;
@@ -30,7 +30,8 @@ export function detectJsonType(value: unknown, file: string): DetectedFileType |
   return null;
 }
 
-export function detectTextType(text: string, file: string): DetectedFileType | null {
+/** Recognizes a stack file from its text. Returns null for any other text. */
+export function detectStackFile(text: string, file: string): DetectedFileType | null {
   if (/^(?:services|"services"|'services'):/mu.test(text)) {
     return describeStackFile(file);
   }
@@ -53,15 +54,15 @@ function describeStackFile(file: string): DetectedFileType {
   return { what: 'a stack file', command: `plan init --from-stack ${quoteShellWord(file)}` };
 }
 
-/** Whether the value is a list of host entries from the API. */
+/** Whether a JSON value is a list of hosts from the Control Plane's API. */
 function isHostList(value: unknown): boolean {
   if (!Array.isArray(value)) return false;
   const [first]: readonly unknown[] = value;
   return isObject(first) && 'orchestrator' in first && 'data_dir' in first;
 }
 
-/** Recognizes an inventory that is written in another language than JSON. */
-export function detectOtherLanguage(text: string): 'YAML' | 'TOML' | null {
+/** Recognizes an inventory that is written in YAML or TOML instead of JSON. */
+export function detectYamlOrToml(text: string): 'YAML' | 'TOML' | null {
   if (/^\s*\{/mu.test(text.slice(0, text.search(/cluster|hosts/u)))) return null;
   if (/^["']?(?:cluster|hosts)["']?:(?:\s|$)/mu.test(text)) return 'YAML';
   return /^(?:cluster *=|\[\[hosts\]\])/mu.test(text) ? 'TOML' : null;

@@ -23,7 +23,7 @@ import {
 /** Keys and indices from the root of the text to a value. */
 export type Path = readonly (string | number)[];
 
-/** Returns where a value is in the text. For a missing value, returns the start of its closest ancestor. */
+/** Returns where a value is in the text. For a missing value, returns where the nearest enclosing value starts. */
 export type Locate = (path: Path) => Span;
 
 /** A parsed JSON file. If the text could not be parsed, `broken` is true, and `value` must not be used. */
@@ -49,11 +49,11 @@ interface SourceNode {
 }
 
 const maxDepth = 32;
-/** The most JSON tokens that are read. Even an inventory of a thousand hosts has fewer than 100,000. */
+/** The maximum number of JSON tokens to read. Even an inventory of a thousand hosts has fewer than 100,000. */
 const maxTokens = 400_000;
 export const initHint =
   '"plan init" writes an inventory; "plan init --example" writes one to edit.';
-/** The most errors that are collected, because garbage input can produce millions. */
+/** The maximum number of errors to collect. Without a limit, garbage input could produce millions. */
 export const maxProblems = 10_000;
 
 // jsonc-parser's token types. They are repeated here because its const enum does not exist at run time.
@@ -89,11 +89,11 @@ export function readJson(text: string, file: string): JsonDocument {
             why: 'An inventory has only a few levels.',
             remedy,
           });
-    return createBrokenDocument([problem]);
+    return createUnparsableDocument([problem]);
   }
   if (tokens === 0) {
     const what = text.trim() === '' ? 'the file is empty' : 'the file has only comments';
-    return createBrokenDocument([
+    return createUnparsableDocument([
       createDiagnostic('INV001', file, {
         what,
         why: 'There is nothing to check.',
@@ -112,7 +112,7 @@ export function readJson(text: string, file: string): JsonDocument {
       remedy,
     });
   });
-  if (tree === undefined || syntax.length > 0) return createBrokenDocument(syntax);
+  if (tree === undefined || syntax.length > 0) return createUnparsableDocument(syntax);
 
   const repeated: Diagnostic[] = [];
   const { value, place } = buildValueWithPositions(tree, tree, (key, again, first) => {
@@ -135,12 +135,12 @@ export function readJson(text: string, file: string): JsonDocument {
   };
 }
 
-function createBrokenDocument(diagnostics: readonly Diagnostic[]): JsonDocument {
+function createUnparsableDocument(diagnostics: readonly Diagnostic[]): JsonDocument {
   const nowhere: Locate = () => ({ line: 1, column: 1, end: { line: 1, column: 1 } });
   return { broken: true, value: null, diagnostics, locate: nowhere, locateKey: nowhere };
 }
 
-/** Counts tokens, stopping where the text becomes too long or too deep for a recursive parser. */
+/** Counts the JSON tokens. Stops early if the text is too long, or too deeply nested for a recursive parser. */
 function countTokens(text: string): { readonly tokens: number; readonly overflow: Range | null } {
   const scanner = createScanner(text, true);
   let [depth, tokens] = [0, 0];
@@ -235,7 +235,7 @@ const syntaxMessages: Readonly<Record<string, string>> = {
   InvalidEscapeCharacter: 'an unknown escape in a string',
 };
 
-/** Builds the value and its position index in one pass. */
+/** Converts a syntax tree to its JSON value, and records where each key and value is in the text. */
 function buildValueWithPositions(
   node: Node,
   key: Range,
@@ -272,7 +272,8 @@ function buildValueWithPositions(
   return { value, place };
 }
 
-// Copies only a node's range. The node refers to its parent, so keeping it would keep the whole tree in memory.
+// Copies only the offset and length of a syntax tree node. A node refers to its parent, so keeping the node itself
+// would keep the whole tree in memory.
 function copyRange({ offset, length }: Range): Range {
   return { offset, length };
 }
@@ -287,7 +288,7 @@ function findRangeAtPath(root: SourceNode, path: Path, part: 'value' | 'key'): R
   return place[part];
 }
 
-/** Maps offsets to lines and columns by binary search. */
+/** Returns a function that converts an offset in the text to a line and a column, by binary search. */
 function createPositionLookup(text: string): (offset: number) => Position {
   const starts = [0];
   for (const { index } of text.matchAll(/\r\n|\r|\n/gu)) {

@@ -19,9 +19,9 @@ import { hasTargetPassword } from '../text/passwords.ts';
 import { canonicalAddress } from './address.ts';
 import {
   type DetectedFileType,
-  detectJsonType,
-  detectOtherLanguage,
-  detectTextType,
+  detectNonInventoryJson,
+  detectStackFile,
+  detectYamlOrToml,
 } from './file-type.ts';
 import {
   initHint,
@@ -51,11 +51,14 @@ import {
   swarmObject,
   systemdObject,
 } from './schema.ts';
-import { skipOptionalQuestions } from './unanswered.ts';
+import { removeOptionalPlaceholders } from './unanswered.ts';
 
 export interface ParsedInventory {
   readonly inventory: Inventory;
-  /** The hosts with the states that the user has declared. If quorum is not lost, `inventory` omits those states. */
+  /**
+   * The hosts with the states that the user has declared. They are kept here because the field `inventory` omits the
+   * states if quorum is not lost.
+   */
   readonly declared: readonly Voter[];
   /**
    * Finds a value's position in the file. An index into `hosts` refers to the file's order, not to the sorted order.
@@ -86,12 +89,14 @@ export function parseInventory(
     (irrelevant.has('INV071') ? null : checkForTargetPassword(text, file));
   if (secret !== null) return fail(secret);
   const document = readJson(text, file);
-  const other = document.broken ? detectTextType(text, file) : detectJsonType(document.value, file);
+  const other = document.broken
+    ? detectStackFile(text, file)
+    : detectNonInventoryJson(document.value, file);
   if (other !== null) return fail(describeWrongFileType(other, file));
-  const language = document.broken ? detectOtherLanguage(text) : null;
-  if (language !== null) return fail(describeWrongLanguage(language, file));
+  const language = document.broken ? detectYamlOrToml(text) : null;
+  if (language !== null) return fail(describeNonJsonFormat(language, file));
   if (document.broken) return { ok: false, diagnostics: sortDiagnostics(document.diagnostics) };
-  const skipped = skipOptionalQuestions(document, file);
+  const skipped = removeOptionalPlaceholders(document, file);
   tidyPastedValues(document.value);
   applySystemdDefaults(document.value);
   let checked = inventoryObject.safeParse(document.value);
@@ -102,7 +107,7 @@ export function parseInventory(
     ? []
     : checked.error.issues.slice(0, maxProblems);
   const draft = checked.success
-    ? toRuleInput(checked.data, lost)
+    ? toValidationDraft(checked.data, lost)
     : collectValidFields(document.value, lost);
   const diagnostics = sortDiagnostics([
     ...document.diagnostics,
@@ -121,8 +126,8 @@ export function parseInventory(
 }
 
 /**
- * Detects a private key in the inventory. The error has no position and is the only one reported, so that no source
- * excerpt can print the key.
+ * Returns an error if the inventory contains a private key. Diagnostics normally quote the offending line, which could
+ * print the key. So this error has no position, and no other error is reported with it.
  */
 function checkForPrivateKey(text: string, file: string): Diagnostic | null {
   const offset = text.search(/AGE-SECRET-KEY-(PQ-)?1|-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----/iu);
@@ -135,8 +140,8 @@ function checkForPrivateKey(text: string, file: string): Diagnostic | null {
 }
 
 /**
- * Detects a password in a backup target, and reports it without a source excerpt. This check runs before parsing,
- * because a syntax error on the same line would print the password.
+ * Returns an error if a backup target contains a password. The error does not quote the offending line. This check runs
+ * before parsing, because the diagnostic for a syntax error on that line would print the password.
  */
 function checkForTargetPassword(text: string, file: string): Diagnostic | null {
   for (const found of text.matchAll(/"(rsync|rclone)"\s*:\s*"((?:[^"\\\n]|\\.){0,2048})/gu)) {
@@ -180,7 +185,7 @@ function describeWrongFileType({ what, command }: DetectedFileType, file: string
   });
 }
 
-function describeWrongLanguage(language: string, file: string): Diagnostic {
+function describeNonJsonFormat(language: string, file: string): Diagnostic {
   return createDiagnostic('INV001', [file, { line: 1, column: 1 }], {
     what: `this looks like ${language}, but an inventory has to be JSON`,
     why: 'Nothing else can be checked until the file is valid JSON.',
@@ -198,7 +203,9 @@ function completeInventory(
   const hosts = markHostsLost(text.hosts, lost).map(
     (host): Host => ({
       id: host.id,
-      addresses: requireFirstAddress(host.addresses.map((each) => canonicalAddress(each) ?? each)),
+      addresses: requireAtLeastOneAddress(
+        host.addresses.map((each) => canonicalAddress(each) ?? each),
+      ),
       mode: host.mode,
       dataDirectory: host.dataDirectory,
       ports: host.ports,
@@ -222,24 +229,24 @@ function completeInventory(
     recovery: {
       ...asked,
       revisionBump: bump === 'none' ? null : bump,
-      // Keep `because`, the reason for choosing the recovery host, only if plan.json will store it. The inventory must
-      // be reconstructible from plan.json.
+      // The field `because` is the reason for choosing the recovery host. Keep it only if plan.json will store it too,
+      // because it must be possible to rebuild the inventory from plan.json.
       ...(because === null || because === namedBecause || asked.host === null ? {} : { because }),
     },
   };
 }
 
-function requireFirstAddress(addresses: readonly string[]): Host['addresses'] {
+function requireAtLeastOneAddress(addresses: readonly string[]): Host['addresses'] {
   const [first, ...rest] = addresses;
   if (first === undefined) throw new Error('parse: the schema accepted a host without an address');
   return [first, ...rest];
 }
 
-function toRuleInput({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
+function toValidationDraft({ hosts, ...settings }: InventoryText, lost: readonly string[]): Draft {
   return { hosts: hosts.map((host, index) => ({ ...host, index })), ...settings, lost };
 }
 
-/** Collects the valid fields of an invalid inventory, so that the rules about several fields can still run. */
+/** Collects the valid fields of an invalid inventory. The checks that compare several fields can then still run. */
 function collectValidFields(value: unknown, lost: readonly string[]): Draft {
   const { hosts, orchestrator, swarm, systemd, before, recovery, api } = asRecord(value);
   const { snapshot } = asRecord(recovery);
@@ -280,8 +287,8 @@ function pickValidFields<Shape extends Readonly<Record<string, z.ZodType>>>(
 type Issue = z.core.$ZodIssue;
 
 /**
- * Converts quoted numbers such as "3000", which users leave when they fill in a placeholder. Returns true if any value
- * was converted.
+ * Converts quoted numbers such as "3000" to numbers. Users often leave the quotes when they fill in a placeholder.
+ * Returns true if any value was converted.
  */
 function unquoteNumbers(root: unknown, issues: readonly Issue[]): boolean {
   let found = false;
@@ -369,13 +376,13 @@ function describeSchemaIssue(
           report('INV006', describeWrongType(label, value, `one of ${formatQuotedList(options)}`)),
         ];
       }
-      return [report('INV007', describeWrongChoice(label, value, options))];
+      return [report('INV007', describeInvalidEnumValue(label, value, options))];
     }
     case 'invalid_union': {
       if ('options' in issue && Array.isArray(issue.options)) {
         const options = issue.options.map(String);
         if (typeof value === 'string')
-          return [report('INV007', describeWrongChoice(label, value, options))];
+          return [report('INV007', describeInvalidEnumValue(label, value, options))];
         return [
           report('INV006', describeWrongType(label, value, `one of ${formatQuotedList(options)}`)),
         ];
@@ -383,7 +390,7 @@ function describeSchemaIssue(
       const words = issue.errors.flatMap(listLiterals);
       if (typeof value === 'string' && words.length > 0) {
         const why = `It must be ${issue.message}.${describeUnusualCharacter(value)}`;
-        return [report('INV007', { ...describeWrongChoice(label, value, words), why })];
+        return [report('INV007', { ...describeInvalidEnumValue(label, value, words), why })];
       }
       // The value fits no branch of a zod union. The user probably meant the branch for the value's type, so report
       // that branch's errors.
@@ -402,8 +409,8 @@ function describeSchemaIssue(
         issue.code === 'too_small' ? `at least ${issue.minimum}` : `at most ${issue.maximum}`;
       if (typeof value === 'number')
         return [report('INV012', describeOutOfRange(label, value, limit))];
-      // If a string was given instead of a list, zod checks its length too. Skip that error, because the wrong type has
-      // already been reported.
+      // zod also checks the length of a string that was given instead of a list. Skip that length error, because the
+      // wrong type has already been reported.
       if (!Array.isArray(value)) return [];
       return [
         report('INV013', {
@@ -440,24 +447,24 @@ function describeUnknownKey(
   return createDiagnostic('INV004', [file, position], {
     what: `unknown key "${truncate(key, 60)}" in ${formatPath(path) || 'the inventory'}`,
     why: `The key would be ignored and a default used instead.${describeUnusualCharacter(key)}`,
-    remedy: close === null ? listKnownKeys(known) : `Did you mean "${close}"?`,
+    remedy: close === null ? describeKnownKeys(known) : `Did you mean "${close}"?`,
   });
 }
 
-function listKnownKeys(known: readonly string[]): string {
+function describeKnownKeys(known: readonly string[]): string {
   const list = `Known keys here: ${known.join(', ')}.`;
-  // `scheme` is the only known key of an `api` with plain HTTP. An extra key there suggests that the user meant HTTPS.
+  // With plain HTTP, the `api` object allows only the key `scheme`. Any other key suggests that the user meant HTTPS.
   return known.join() === 'scheme' ? `${list} Certificates need "scheme": "https".` : list;
 }
 
-/** Lists the literal values that a union branch accepts. */
+/** Lists the literal values that one branch of a zod union accepts. */
 function listLiterals(branch: readonly Issue[]): readonly string[] {
   return branch.flatMap((inner) =>
     inner.code === 'invalid_value' && inner.path.length === 0 ? inner.values.map(String) : [],
   );
 }
 
-/** Whether an error from one branch of a zod union shows that the value at least has that branch's type. */
+/** Whether a value has the right type for one branch of a zod union, judging by that branch's error `inner`. */
 function matchesBranchType(inner: Issue, value: unknown): boolean {
   if (inner.path.length > 0) return true;
   if (inner.code === 'invalid_type') return typeof value === 'number' && inner.expected === 'int';
@@ -482,7 +489,7 @@ function suggestTypeFix(value: unknown, wanted: string): string {
   return `Write ${wanted}.`;
 }
 
-function describeWrongChoice(label: string, value: string, options: readonly string[]) {
+function describeInvalidEnumValue(label: string, value: string, options: readonly string[]) {
   const close = findClosestMatch(value, options);
   return {
     what: `${label} is ${formatValueBriefly(value)}`,
@@ -536,7 +543,7 @@ function formatValueBriefly(value: unknown): string {
   return truncate(JSON.stringify(value) ?? String(value), 60);
 }
 
-/** Names the first character that is not printable ASCII, because it may look just like an ASCII character. */
+/** Names a value's first character that is not printable ASCII. The user may not see that the character is unusual. */
 function describeUnusualCharacter(value: unknown): string {
   const strange = typeof value === 'string' ? findUnusualCharacter(value) : null;
   return strange === null ? '' : ` It contains ${describeCharacter(strange)}.`;

@@ -16,7 +16,7 @@ export function tidyPastedValues(inventory: unknown): void {
   rewriteStrings(api, ['caCert', 'clientCert', 'clientKey'], tidyPath);
   rewriteStrings(before, ['files'], tidyPath);
   rewriteStrings(before, ['recipients'], tidyRecipient);
-  // `plan init` lets the user decline any optional value with null, so treat a recipient of null as no recipient.
+  // `plan init` lets the user answer null to skip any optional value. So treat `recipients: [null]` as an empty list.
   if (isObject(before) && JSON.stringify(before.recipients) === '[null]') {
     Object.assign(before, { recipients: [] });
   }
@@ -27,7 +27,7 @@ function tidyRecipient(text: string): string {
   return text.replace(/^(?:# )?public key: /iu, '');
 }
 
-/** Rewrites the strings, or lists of strings, under these keys. */
+/** Rewrites, in place, each string or list of strings that an object has under the given keys. */
 function rewriteStrings(
   parent: unknown,
   keys: readonly string[],

@@ -1,7 +1,7 @@
 // Validates and classifies paths on the hosts.
 
-// The characters that a path must not contain: invisible ones, and any space but the ordinary one. bash must get
-// exactly what a reviewer sees in the script.
+// The characters that a path must not contain: invisible characters, and every kind of space except the ordinary one.
+// Otherwise, bash could use a different path than a reviewer sees in the script.
 const invisible =
   '\\p{Cc}\\p{Cf}\\p{Cs}\\p{Zl}\\p{Zp}\\p{Default_Ignorable_Code_Point}' +
   '\\u00a0\\u1680\\u2000-\\u200a\\u202f\\u205f\\u2800\\u3000';
@@ -30,7 +30,10 @@ export function fitsSocketPathLimit(path: string): boolean {
   return Buffer.byteLength(path) <= longestSocket;
 }
 
-/** Removes doubled slashes and "." from an absolute path. ".." stays, because it may follow a symlink. */
+/**
+ * Removes doubled slashes and "." from an absolute path. ".." is kept, because resolving it would be wrong if the
+ * component before it is a symlink.
+ */
 export function tidyPath(path: string): string {
   return path.startsWith('/') ? path.replace(/\/(?:\.?\/)+/gu, '/') : path;
 }
@@ -51,7 +54,7 @@ const systemTrees = [
   ...listPathsUnder('/var/', 'run lib/containerd lib/dpkg lib/systemd'),
 ];
 
-/** Directories that a data directory must not equal or contain. */
+/** System directories. A data directory must not be one of them, and must not contain one. */
 const system = [
   ...systemTrees,
   ...listPathsUnder('/', 'home media mnt opt root srv tmp usr var'),
@@ -74,7 +77,7 @@ export function findSystemDirectoryWithin(path: string): string | null {
 }
 
 /** Returns the system directory that rules out `path` as a data directory, or null if there is none. */
-export function findSystemDirectory(path: string): string | null {
+export function findConflictingSystemDirectory(path: string): string | null {
   return (
     findSystemDirectoryWithin(path) ?? systemTrees.find((each) => isInside(path, each)) ?? null
   );

@@ -39,8 +39,8 @@ export const defaultDataDirectory = {
 } as const;
 
 /**
- * Defaults that the parser does not write into the inventory. Writing them would change the digest of every inventory
- * that is older than the setting.
+ * Defaults that the parser does not write into the inventory. These settings were added in later releases, so writing
+ * their defaults would change the digests of existing inventories.
  */
 export const omittedDefaults = {
   recovery: { repairRows: true, acceptZoneLoss: [] as readonly string[] },
@@ -53,8 +53,10 @@ interface Field {
 }
 
 /**
- * Defines a string field. An invalid value gets the diagnostic `code`, in which the argument `rule` completes the
- * sentence "It must be ...". Validation calls `accepts`, and editors get `pattern`.
+ * Defines a string field of the inventory.
+ * - An invalid value is reported with the diagnostic code `code`.
+ * - The argument `rule` completes that diagnostic's sentence "It must be ...".
+ * - plan validates with the function `accepts`, and editors validate with `pattern`.
  */
 function defineStringField(
   code: Code,
@@ -79,7 +81,7 @@ function defineStringField(
 const pathSyntax =
   'an absolute path without empty, "." or ".." components, trailing slash or control characters';
 
-/** Describes whichever rule the path breaks: syntax or length. */
+/** Returns a function that says which rule an invalid path breaks: the syntax or the length limit. */
 function describePathRule(pattern: RegExp, words = pathSyntax): (value: string) => string {
   return (value) =>
     pattern.test(value)

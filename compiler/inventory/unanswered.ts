@@ -1,5 +1,5 @@
-// Ignores unanswered `??` placeholders that `plan init` has written for optional keys. A user's automation fills in
-// only the placeholders that it knows. If a later release adds an optional placeholder, the inventory must stay valid.
+// Ignores unanswered `??` placeholders that `plan init` has written for optional keys. This keeps users' automation
+// working when a later release adds an optional placeholder, which that automation would not fill in.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { asRecord } from '../io/json.ts';
@@ -13,8 +13,14 @@ const optionalQuestions = [
   ['before', 'recipients'],
 ] as const;
 
-/** Removes the optional placeholders from the parsed JSON, so that defaults apply. Returns a diagnostic for each. */
-export function skipOptionalQuestions(document: JsonDocument, file: string): readonly Diagnostic[] {
+/**
+ * Removes the placeholders of optional settings from the parsed JSON, so that the defaults apply. Returns a diagnostic
+ * for each removed placeholder.
+ */
+export function removeOptionalPlaceholders(
+  document: JsonDocument,
+  file: string,
+): readonly Diagnostic[] {
   return optionalQuestions.flatMap(([section, key]) => {
     const parent = asRecord(asRecord(document.value)[section]);
     const value = parent[key];

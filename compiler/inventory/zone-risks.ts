@@ -26,8 +26,8 @@ export interface ZoneRisk extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
 }
 
 /**
- * Lists the risks of how the hosts are spread over zones. The argument `accepted` names zones whose loss is known to
- * break quorum; that risk is not reported for them.
+ * Lists the risks of how the hosts are spread over zones. The argument `accepted` names zones for which the user has
+ * accepted a loss of quorum. That risk is not reported for those zones.
  */
 export function listZoneRisks(
   cluster: ZonedCluster,

@@ -16,7 +16,7 @@ export interface ProcessResult {
 
 const maxOutputBytes = 64 * 1024 * 1024;
 
-/** Starts a program, and never throws. It uses /bin/sh, so that a missing or outdated bash can still be diagnosed. */
+/** Starts a program, and never throws. It uses /bin/sh, so that plan can still report a missing or outdated bash. */
 export const shell = $({
   shell: '/bin/sh',
   prefix: 'exec ',
@@ -37,7 +37,8 @@ export async function runProcess(
     stdio: ['ignore', 'pipe', 'pipe'],
   })`${command} ${args}`;
   let failure: string | null = null;
-  // Kill the process group directly. zx's own timeout needs ps(1), and is asynchronous, so it cannot run as plan exits.
+  // Kill the process group ourselves instead of using zx's timeout. That timeout needs ps(1), and its asynchronous kill
+  // cannot run while plan exits.
   const killGroup = (reason: string) => {
     failure ??= reason;
     try {

@@ -41,7 +41,10 @@ export const bundleInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: 
  */
 export const logInput: InputKind = { limit: 256 * 1024 * 1024, mayBeDamaged: true };
 
-/** How long to wait for a pipe: `nobody` if it has no writer, and `silent` if its writer sends nothing. */
+/**
+ * How long to wait for input from a pipe. The limit `nobody` applies if the pipe has no writer, and the limit `silent`
+ * if its writer sends nothing.
+ */
 const pipeTimeoutMs = { nobody: 2000, silent: 30_000 };
 
 type Text = Result<{ text: string }>;
@@ -64,7 +67,7 @@ export async function readInputText(file: string, input = userInput): Promise<Te
     const kind = fstatSync(descriptor);
     // Accessing process.stdin makes Node open the pipe or socket as non-blocking, so that a read can time out.
     if (isStandard && !kind.isFile()) process.stdin.pause();
-    const read = await readAll(descriptor, kind.isFIFO() && !isStandard, limit);
+    const read = await readToEndOfInput(descriptor, kind.isFIFO() && !isStandard, limit);
     return read.ok ? decodeText(file, read.bytes, input) : failAsUnreadable(file, read.reason);
   } catch (error) {
     return failAsUnreadable(file, describeError(error));
@@ -114,6 +117,7 @@ export function readFileBytes(
   }
 }
 
+/** Returns why a file cannot serve as input, judging by its type and size. Returns null if the file is usable. */
 function findInputProblem(kind: Stats, limit: number): string | null {
   if (kind.isDirectory()) return 'it is a directory';
   if (kind.isCharacterDevice() && process.stdin.isTTY && kind.rdev === fstatSync(0).rdev) {
@@ -131,7 +135,7 @@ function describeSizeLimit(limit: number): string {
 /**
  * Reads to the end of the input. An empty named pipe is retried for a while, as its writer may not have connected yet.
  */
-async function readAll(
+async function readToEndOfInput(
   descriptor: number,
   isNamed: boolean,
   limit: number,
@@ -193,7 +197,7 @@ function failAsUnreadable(given: string, reason: string): Result<never> {
   );
 }
 
-/** If the user passed a bundle directory, suggest the files inside it. */
+/** Suggests which file to pass if the user has passed a bundle's directory instead of a file. */
 function suggestInputFile(given: string): string {
   const inside = ['inventory.json', 'plan.json']
     .map((name) => join(given, name))

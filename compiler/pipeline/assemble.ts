@@ -29,7 +29,7 @@ export function* emitBundle(
     sha256: tool.sha256,
   }));
   const reading = createReadingList();
-  for (const file of emitFiles(plan, inventory, templates, reading)) {
+  for (const file of emitTextFiles(plan, inventory, templates, reading)) {
     sums.push({ path: file.path, sha256: sha256(file.text) });
     yield file;
   }
@@ -41,7 +41,8 @@ export function* emitBundle(
   );
 }
 
-function* emitFiles(
+/** Yields each text file of a bundle except SHA256SUMS: plan.json, the inventory, the scripts and the documents. */
+function* emitTextFiles(
   plan: Plan,
   inventory: string | null,
   templates: Templates,

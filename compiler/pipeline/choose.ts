@@ -49,7 +49,7 @@ export async function chooseHostFromReports(
     now: request.now,
     program: loadTemplates().compare,
   });
-  const found = listReportProblems(comparison, evidence, parsed.inventory, file);
+  const found = listTriageReportProblems(comparison, evidence, parsed.inventory, file);
   const named = parsed.inventory.recovery.host;
   const { host } = comparison;
   if (found.length > 0 || host === null) {
@@ -69,7 +69,8 @@ export async function chooseHostFromReports(
   };
 }
 
-function listReportProblems(
+/** Lists the errors that prevent choosing a recovery host, such as triage reports from a different cluster. */
+function listTriageReportProblems(
   comparison: Comparison,
   evidence: readonly EvidenceFile[],
   inventory: Inventory,

@@ -37,7 +37,7 @@ export type CompileResult = Report<
   DeliveredBundle & {
     /** A summary of the recovery for each possible recovery host. */
     readonly plans: readonly PlanSummary[];
-    /** The tools in the bundle. `ran` is true if the tool was run on this machine to find its version. */
+    /** The tools in the bundle. A tool's field `ran` is true if plan executed the tool to find its version. */
     readonly tools: readonly ToolSummary[];
   }
 >;
@@ -53,7 +53,7 @@ interface PlanSummary {
 }
 
 export interface CompileRequest {
-  /** The ids from `--lost`. With --check they default to those of the existing bundle. */
+  /** The ids from `--lost`. With --check, they default to the lost hosts that the existing bundle was compiled for. */
   readonly lost: readonly string[];
   /** Warnings count as errors. */
   readonly strict: boolean;
@@ -74,8 +74,8 @@ export async function compileFile(
 }
 
 /**
- * Compiles an inventory's text into a bundle, and writes or compares that bundle. `file` is the inventory's path, for
- * diagnostics and for the default output directory.
+ * Compiles an inventory's text into a bundle. Writes the bundle or, with --check, compares it with the existing one.
+ * The argument `file` is the inventory's path, for diagnostics and for the default output directory.
  */
 export async function compileText(
   text: string,
@@ -116,7 +116,10 @@ function getLostHosts({ lost, destination }: CompileRequest): readonly string[] 
   return inferCompileOptions(destination.directory).lost;
 }
 
-/** Finds the tools to bundle. For --check without --tools, uses the tools that the existing bundle lists. */
+/**
+ * Finds the binaries, such as etcd, to add to the bundle. For --check without --tools, uses the existing bundle's list
+ * of tools.
+ */
 async function findTools(
   { tools = null, destination }: CompileRequest,
   checks: Checks,
@@ -135,8 +138,8 @@ function getDefaultDestination(file: string, { cluster }: Inventory): Destinatio
 }
 
 /**
- * Whether to print advice on the cluster's design. It would distract during an incident, and a daily --check should
- * print nothing if all is well.
+ * Whether to print advice on the cluster's design. Such advice would distract during an incident. It is also left out
+ * with --check, which should print nothing if all is well.
  */
 function shouldPrintDesignAdvice({ quorum }: Plan, { compareOnly }: Destination): boolean {
   return !compareOnly && quorum.verdict !== 'lost';
@@ -180,7 +183,7 @@ function warnOfDisabledOffHostCopies({ cluster }: Plan, file: string): readonly 
   ];
 }
 
-/** The result of reading a file. A failure carries its own exit status: 2 if the file is unreadable, 1 if invalid. */
+/** The result of reading a file. A failure includes the exit status: 2 for an unreadable file, 1 for an invalid one. */
 type FileResult<Success> = Result<Success, { report: Report<never> }>;
 
 export async function readPlanFile(file: string): Promise<FileResult<{ plan: Plan }>> {

@@ -35,7 +35,7 @@ export async function validateInventoryFile(
 }
 
 interface WayBack {
-  /** The servers that could lead the recovery. Empty unless quorum is lost. */
+  /** The servers that could become the recovery host. Empty unless quorum is lost. */
   readonly candidates: readonly string[];
   /** Advice on how to recover. Null if quorum is not lost. */
   readonly next: string | null;
@@ -46,7 +46,7 @@ export interface QuorumReport extends Quorum, WayBack {
   readonly spare: number | null;
   /** Where a recovery would start, if the quorum is lost and a host is known. */
   readonly recoveryHost: string | null;
-  /** Client hosts in any state but alive. `lost` has only servers. */
+  /** The client hosts that are not alive. The field `lost` lists only servers. */
   readonly lostClients: readonly string[];
   /** What the loss of each zone would do, in addition to the hosts that are lost already. */
   readonly zones: readonly (ZoneLoss & WayBack)[];
@@ -61,7 +61,7 @@ const recoveryOnlyCodes: ReadonlySet<Code> = new Set([
   ...(['INV050', 'INV051', 'INV052', 'INV053', 'INV058', 'INV059'] as const),
 ]);
 
-/** Assesses quorum even if a recovery is impossible or unnecessary. */
+/** Works out whether the cluster has quorum, for `plan quorum`. Errors that matter only for a recovery are ignored. */
 export async function reportQuorum(
   file: string,
   lost: readonly string[],

@@ -2,7 +2,7 @@
 // lines of the form `TIME  SCRIPT  MESSAGE`.
 
 import { parseOldScriptNamesInLog } from '../earlier/names.ts';
-import { extractMessageFacts, listFindings, type Message } from './earlier-messages.ts';
+import { extractFactsFromMessages, extractMessageFacts, type Message } from './earlier-messages.ts';
 import type { Entry } from './entry.ts';
 
 const logLine =
@@ -18,15 +18,16 @@ interface LoggedRun {
 }
 
 export function parseLegacyLog(text: string): readonly Entry[] {
-  // One log can span several recoveries. If a run does not name its recovery, assume the same one as the run before.
-  let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
-  const { runs, outside } = splitRuns(text);
+  // One log can span several recoveries. If a script run does not name its recovery, assume that it belongs to the same
+  // recovery as the previous run.
+  let recovery = findRecoveryName(text) ?? { plan: '', incident: 1 };
+  const { runs, outside } = splitIntoScriptRuns(text);
   const entries = runs.flatMap((run, index) => {
     const texts = run.messages.map((message) => message.text);
     recovery =
-      findRecovery(texts.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
+      findRecoveryName(texts.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
       recovery;
-    return listEntries(run, { ...recovery, run: `${run.time} ${index}` });
+    return convertRunToTimelineEntries(run, { ...recovery, run: `${run.time} ${index}` });
   });
   const common = {
     ...recovery,
@@ -43,7 +44,8 @@ export function parseLegacyLog(text: string): readonly Entry[] {
   return [...entries, ...decisions];
 }
 
-function listEntries(
+/** Converts the messages of one script run into timeline entries: the run's start, what happened, and its end. */
+function convertRunToTimelineEntries(
   { script, host, time, messages, end, ...run }: LoggedRun,
   identity: Pick<Entry, 'plan' | 'incident' | 'run'>,
 ): readonly Entry[] {
@@ -72,7 +74,7 @@ function listEntries(
   ].filter(({ text }) => text !== '');
   const begun: readonly Entry[] = [
     { ...common, event: 'start', time, sha256: '', arguments: run.arguments.split(' ') },
-    ...[...findings, ...listFindings(messages)].map(
+    ...[...findings, ...extractFactsFromMessages(messages)].map(
       (finding): Entry => ({ ...common, ...finding, event: 'fact' }),
     ),
   ];
@@ -92,8 +94,11 @@ function listEntries(
   ];
 }
 
-/** Splits the log into runs. Lines are assigned by script name, because a backup can overlap with another script. */
-function splitRuns(text: string) {
+/**
+ * Splits the log into script runs. Each line is matched to its run by the script's name, because a backup can run at
+ * the same time as another script.
+ */
+function splitIntoScriptRuns(text: string) {
   const runs: LoggedRun[] = [];
   /** The messages of recover.sh itself, which belong to no run. */
   const outside: Message[] = [];
@@ -129,7 +134,7 @@ function splitRuns(text: string) {
 }
 
 /** Identifies a recovery by the first mention of its directory, plan-recovery/PLAN-N. N is the incident's number. */
-function findRecovery(text: string) {
+function findRecoveryName(text: string) {
   const [, plan, incident] = /plan-recovery\/([a-z0-9-]+-[0-9a-f]{12})-(\d+)\b/u.exec(text) ?? [];
   return plan === undefined ? null : { plan, incident: Number(incident) };
 }

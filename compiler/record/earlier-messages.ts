@@ -1,4 +1,4 @@
-// Extracts the facts for a post-mortem from the messages of one run, in a log of 0.7.0 or earlier.
+// Extracts the facts for a post-mortem from the messages of one script run, in a log of plan 0.7.0 or earlier.
 
 import type { Finding } from './entry.ts';
 
@@ -9,14 +9,14 @@ export interface Message {
 
 type Timed = Finding & { readonly time: string };
 
-export function listFindings(messages: readonly Message[]): readonly Timed[] {
+export function extractFactsFromMessages(messages: readonly Message[]): readonly Timed[] {
   return [
     ...messages.flatMap(({ time, text }) =>
       extractMessageFacts(text).map((each) => ({ ...each, time })),
     ),
     ...findApiReturn(messages),
     ...listRepairs(messages),
-    ...listDatabaseRows(messages),
+    ...parseDatabaseStatusTable(messages),
   ];
 }
 
@@ -38,14 +38,14 @@ export function extractMessageFacts(text: string): readonly Finding[] {
     return [{ kind: 'tolerance', text }];
   const [undone] = match(/^Restored (the rows of database .*)/u) ?? [];
   if (undone) return [{ kind: 'repair', text: `Undid a repair: restored ${undone}` }];
-  return readRemoval(match);
+  return parseRemovalMessage(match);
 }
 
 /**
  * Recognizes the messages about dropping nodes and databases. A step's title announces what will be dropped. Only newer
  * scripts also log a "Dropped:" line afterwards.
  */
-function readRemoval(
+function parseRemovalMessage(
   match: (pattern: RegExp) => readonly string[] | undefined,
 ): readonly Finding[] {
   const [dropped] = match(/^Dropped: (.*)/u) ?? [];
@@ -68,7 +68,7 @@ function readRemoval(
   return [{ kind: 'removal', database, targets }];
 }
 
-/** Finds when the API came back. Phase 4 logs its next step as soon as the API answers, so that step's time is used. */
+/** Finds when the API came back. Phase 4 logs a new step as soon as the API answers, so that step gives the time. */
 function findApiReturn(messages: readonly Message[]): readonly Timed[] {
   const steps = messages.filter(({ text }) => text.startsWith('== '));
   const waiting = steps.findIndex(({ text }) => /^== 4\.[12]\b.*\bAPI\b/u.test(text));
@@ -76,7 +76,7 @@ function findApiReturn(messages: readonly Message[]): readonly Timed[] {
   return next === undefined ? [] : [{ kind: 'api', time: next.time }];
 }
 
-/** Lists the repairs of rows. Older scripts name the tables only in the repair plan that they print beforehand. */
+/** Lists the repairs of rows. Older scripts name the repaired tables only earlier in the log, in the repair plan. */
 function listRepairs(messages: readonly Message[]): readonly Timed[] {
   return messages.flatMap(({ time, text }, index) => {
     const [, database] = /^Repaired the rows of database (\S+) on /u.exec(text) ?? [];
@@ -85,13 +85,13 @@ function listRepairs(messages: readonly Message[]): readonly Timed[] {
     const logged = messages.slice(index).find((each) => each.text.startsWith(prefix));
     const tables =
       logged === undefined
-        ? describePlannedTables(messages.slice(0, index), database)
+        ? describeTablesInRepairPlan(messages.slice(0, index), database)
         : `Tables: ${logged.text.slice(prefix.length)}`;
     return { kind: 'repair', time, text: `${text}. ${tables}` };
   });
 }
 
-function describePlannedTables(earlier: readonly Message[], database: string): string {
+function describeTablesInRepairPlan(earlier: readonly Message[], database: string): string {
   const texts = earlier.map(({ text }) => text);
   const start = texts.lastIndexOf(`Repair plan for database ${database}:`);
   const rest = start < 0 ? [] : texts.slice(start + 1);
@@ -106,9 +106,10 @@ function describePlannedTables(earlier: readonly Message[], database: string): s
 }
 
 /**
- * Parses the logged table of database verdicts. Rows are cut at the heading's columns, as a status may have a space.
+ * Parses the logged table that gives each database's status. Each row is split at the column positions of the heading,
+ * because a status such as AT RISK contains a space.
  */
-function listDatabaseRows(messages: readonly Message[]): readonly Timed[] {
+function parseDatabaseStatusTable(messages: readonly Message[]): readonly Timed[] {
   return messages.flatMap(({ time, text: heading }, index) => {
     if (!/^DATABASE +STATUS /u.test(heading)) return [];
     const [statusAt, workAt] = [heading.indexOf('STATUS'), heading.indexOf('LEFT TO DO')];

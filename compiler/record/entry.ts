@@ -1,5 +1,6 @@
-// The entries from which a post-mortem is built. The start and end of each script run have the format of the older
-// record.jsonl file. The events during a run come only from plan-recovery/log.
+// Defines the entries from which a post-mortem is built. Entries for the start and end of a script run have the format
+// of record.jsonl, a file that older releases wrote. Entries for what happened during a run come only from
+// plan-recovery/log.
 
 import * as z from 'zod';
 import type { ValueOf } from '../cluster/hosts.ts';
@@ -45,7 +46,7 @@ export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry])
 export type Finding =
   | { readonly kind: 'api' | 'verified' }
   | { readonly kind: 'decisions'; readonly decisionByHost: Readonly<Record<string, string>> }
-  /** An instance was chosen for promotion. `node` is set once the promotion has begun, and is missing in older logs. */
+  /** An instance was chosen for promotion. The field `node` is set once the promotion has begun. Older logs lack it. */
   | {
       readonly kind: 'candidate';
       readonly instance: string;

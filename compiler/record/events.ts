@@ -40,9 +40,10 @@ export const eventSchema = z.discriminatedUnion('event', [
 export type LogEvent = z.infer<typeof eventSchema>;
 
 /**
- * Converts a logged event into facts for the post-mortem. Events about the run itself, such as its start, yield none.
+ * Converts a logged event into facts for the post-mortem. Returns no facts for an event that describes only the script
+ * run, such as its start.
  */
-export function listFindings(event: LogEvent): readonly Finding[] {
+export function extractFactsFromEvent(event: LogEvent): readonly Finding[] {
   switch (event.event) {
     case 'start':
     case 'step':
@@ -114,6 +115,7 @@ export function listFindings(event: LogEvent): readonly Finding[] {
   }
 }
 
+/** Returns each node's name in the form DATABASE:NODE. */
 function qualifyNodes({ database, nodes }: { database: string; nodes: readonly string[] }) {
   return nodes.map((node) => `${database}:${node}`);
 }

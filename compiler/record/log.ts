@@ -4,13 +4,13 @@
 import { tryParseJson } from '../io/json.ts';
 import { parseLegacyLog } from './earlier-log.ts';
 import type { Entry } from './entry.ts';
-import { eventSchema, type LogEvent, listFindings } from './events.ts';
+import { eventSchema, extractFactsFromEvent, type LogEvent } from './events.ts';
 
 const eventLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+@(\S+)): {2}([^\n]*)/gmu;
 
 /**
- * Matches where a line break is missing. A power cut can leave half a line or NUL bytes at the end of the log, and the
- * next run then appends its first line directly.
+ * Matches the places in a log where a line break is missing. A power cut can leave half a line or NUL bytes at the end
+ * of the log. The next script then appends its first line without a break.
  */
 const tornLine = /\0+|(?<=.)(?=\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d{4} {2}\S+(?:\.sh|@\S+) {2})/gu;
 
@@ -26,14 +26,17 @@ type Identity = Pick<Entry, 'plan' | 'incident' | 'run' | 'host' | 'script' | 'l
 export function parseLog(written: string): readonly Entry[] {
   const text = written.replace(tornLine, '\n');
   const earlier = parseLegacyLog(text);
-  const { runs, outside } = splitRuns(readEvents(text));
-  // If a run does not name its recovery, assume the same recovery as the run before.
-  const [first] = [...earlier.slice(-1), ...runs.flatMap(([start]) => readRecovery(start) ?? [])];
+  const { runs, outside } = splitIntoScriptRuns(readEvents(text));
+  // If a script run does not name its recovery, assume that it belongs to the same recovery as the previous run.
+  const [first] = [
+    ...earlier.slice(-1),
+    ...runs.flatMap(([start]) => parseRecoveryName(start) ?? []),
+  ];
   let recovery = { plan: first?.plan ?? '', incident: first?.incident ?? 1 };
   const entries = runs.flatMap(([start, ...events], index) => {
-    recovery = readRecovery(start) ?? recovery;
+    recovery = parseRecoveryName(start) ?? recovery;
     const { machine: host, script, login, time } = start;
-    return listEntries(start, events, {
+    return convertRunToTimelineEntries(start, events, {
       ...recovery,
       host,
       script,
@@ -42,7 +45,7 @@ export function parseLog(written: string): readonly Entry[] {
     });
   });
   const others = outside.flatMap((event) =>
-    listFacts(event, {
+    convertEventToTimelineEntries(event, {
       ...recovery,
       host: event.machine,
       script: event.script,
@@ -67,9 +70,10 @@ function readEvents(text: string): readonly Logged[] {
 }
 
 /**
- * Groups the events into runs. Events are assigned by script name, because a backup can overlap with another script.
+ * Groups the events into script runs. Each event is matched to its run by the script's name, because a backup can run
+ * at the same time as another script.
  */
-function splitRuns(events: readonly Logged[]) {
+function splitIntoScriptRuns(events: readonly Logged[]) {
   const runs: [Start, ...Logged[]][] = [];
   /** The events of recover.sh itself, which belong to no run. */
   const outside: Logged[] = [];
@@ -85,13 +89,14 @@ function splitRuns(events: readonly Logged[]) {
   return { runs, outside };
 }
 
-function readRecovery({ recovery }: Start) {
+/** Splits the recovery's name in a start event, PLAN-N, into the name from plan.json and the incident's number. */
+function parseRecoveryName({ recovery }: Start) {
   const [, plan, incident] = /^(.+)-(\d+)$/u.exec(recovery) ?? [];
   return plan === undefined ? null : { plan, incident: Number(incident) };
 }
 
-function listFacts(event: Logged, identity: Identity): readonly Entry[] {
-  return listFindings(event).map((finding) => ({
+function convertEventToTimelineEntries(event: Logged, identity: Identity): readonly Entry[] {
+  return extractFactsFromEvent(event).map((finding) => ({
     ...identity,
     ...finding,
     event: 'fact',
@@ -99,7 +104,8 @@ function listFacts(event: Logged, identity: Identity): readonly Entry[] {
   }));
 }
 
-function listEntries(
+/** Converts the events of one script run into timeline entries: the run's start, what happened, and its end. */
+function convertRunToTimelineEntries(
   start: Start,
   events: readonly Logged[],
   identity: Identity,
@@ -118,7 +124,7 @@ function listEntries(
   const begun: readonly Entry[] = [
     { ...identity, event: 'start', time, user, sha256: '', arguments: start.arguments.split(' ') },
     ...findings.map((finding): Entry => ({ ...identity, ...finding, event: 'fact', time })),
-    ...events.flatMap((event) => listFacts(event, identity)),
+    ...events.flatMap((event) => convertEventToTimelineEntries(event, identity)),
   ];
   if (end === undefined) return begun;
   const seconds = (Date.parse(end.time) - Date.parse(time)) / 1000;

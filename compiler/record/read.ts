@@ -1,4 +1,4 @@
-// Reads a host's log, or a record.jsonl, which the scripts of the old format plan/3 wrote instead.
+// Reads a host's log. Also reads record.jsonl, the file that scripts of the old format plan/3 wrote instead of a log.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { tryParseJson } from '../io/json.ts';

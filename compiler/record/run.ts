@@ -1,8 +1,8 @@
-// One run of a script, and its result in words.
+// Defines one run of a script, and describes the run's result in words.
 
 import { parseOldScriptName } from '../earlier/names.ts';
 
-/** One run with --apply. The result fields are null if it was interrupted. */
+/** One run of a script with --apply. The result fields are null if the run was interrupted. */
 export interface Run {
   /**
    * The start time in UTC, as ISO 8601. For an interrupted run, only the time of its first change is known, so that
@@ -52,7 +52,7 @@ export function describeFailure(status: number | null, detail: string | undefine
   return `interrupted${detail ? ` in the step "${detail}"` : ''}: the log shows no exit, so the script was killed, lost power or is still running`;
 }
 
-/** Returns which kind of script ran, with any host that it acted on, such as `prepare` or `remove:host-2`. */
+/** Returns the kind of script that ran, and any host that it acted on, such as `prepare` or `remove:host-2`. */
 export function getScriptAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
   const earlier = parseOldScriptName(script, [host]);
   if (earlier === undefined) return script.replace(/@.*/u, '');

@@ -49,7 +49,7 @@ export function summarizeRecoveries(
   runs: readonly Run[],
   facts: readonly PlacedFact[],
 ): readonly Summary[] {
-  const groups = splitRecoveries(runs);
+  const groups = groupRunsByRecovery(runs);
   return groups.map((group, index) => {
     const [from, until] = [index === 0 ? '' : group[0].began, groups[index + 1]?.[0].began];
     const own = facts.filter(({ origin, time }) =>
@@ -59,7 +59,7 @@ export function summarizeRecoveries(
     );
     const { plan, incident, began } = group.find(isPhaseOne) ?? group[0];
     const events = [
-      ...listDecisions(group, own),
+      ...listOperatorDecisions(group, own),
       ...findQuorumReturn(group, own),
       ...listSplitBrains(own),
       ...listPromotionsAndRepairs(own),
@@ -89,10 +89,10 @@ function createMilestone(
 }
 
 /**
- * Groups the script runs by recovery. A run of phase 1 for another recovery starts a new group. Only phase 1 is used
- * for this, because other scripts do not always log their recovery.
+ * Groups the script runs by recovery. A new group starts when phase 1 runs for a different recovery. Other scripts
+ * cannot start a group, because they do not always log which recovery they belong to.
  */
-function splitRecoveries(runs: readonly Run[]): readonly (readonly [Run, ...Run[]])[] {
+function groupRunsByRecovery(runs: readonly Run[]): readonly (readonly [Run, ...Run[]])[] {
   const groups: [Run, ...Run[]][] = [];
   for (const run of runs) {
     const current = groups.at(-1);
@@ -135,7 +135,10 @@ const decidingOptions: Readonly<Record<string, string>> = {
   '--cancel-task': 'cancel the task of',
 };
 
-function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
+function listOperatorDecisions(
+  runs: readonly Run[],
+  facts: readonly PlacedFact[],
+): readonly Milestone[] {
   const hostDecisions = listHostDecisions(runs, facts);
   // Older scripts do not log decisions, but their `--also` option shows which hosts the operator chose to remove.
   const options =
@@ -164,8 +167,8 @@ function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): read
 }
 
 /**
- * Lists the operator's decisions about lost hosts. Each log line repeats all decisions that are in effect, so only the
- * differences from the previous line are reported.
+ * Lists the operator's decisions about lost hosts. Each logged decision line repeats the earlier decisions that still
+ * apply, so only its differences from the previous line are listed.
  */
 function listHostDecisions(
   runs: readonly Run[],
@@ -214,7 +217,7 @@ function listPromotionsAndRepairs(facts: readonly PlacedFact[]): readonly Milest
   });
 }
 
-/** Lists when each host was first seen running the old cluster. */
+/** Lists each host that was found running the old etcd cluster (split brain), with the time of the first sighting. */
 function listSplitBrains(facts: readonly PlacedFact[]): readonly Milestone[] {
   const sightings = facts.flatMap((fact) => (fact.kind === 'split-brain' ? fact : []));
   return sightings
@@ -252,8 +255,8 @@ function listUnfinishedChanges(facts: readonly PlacedFact[]): readonly Milestone
 }
 
 /**
- * Lists the dropped nodes and databases, including drops that only began. The Control Plane finishes a drop even if the
- * script that requested it dies.
+ * Lists the dropped nodes and databases. A drop counts even if only its start was logged, because the Control Plane
+ * finishes it even if the script dies.
  */
 function listDroppedNodesAndDatabases(
   runs: readonly Run[],
@@ -275,8 +278,8 @@ function listDroppedNodesAndDatabases(
     const last = removals.filter((fact) => fact.targets.includes(target)).at(-1);
     if (last?.origin === undefined) return [];
     const { origin } = last;
-    // A successful retry of the same script normally proves that the drop has happened. It proves nothing if a later
-    // run planned a different removal from this database.
+    // If the script was run again and succeeded, the drop has normally happened. That does not follow if a later run
+    // planned a different removal from this database.
     const isReplaced = removals
       .slice(removals.indexOf(last) + 1)
       .some(({ database }) => database === last.database);

@@ -51,7 +51,7 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
     const run: Run = {
       began: findStartTime(time, end?.time, ended?.seconds),
       ...{ host, plan, incident, script, sha256 },
-      ...{ arguments: entry.arguments, login: normalizeLogin(entry.login) },
+      ...{ arguments: entry.arguments, login: parseLoginUid(entry.login) },
       user: entry.user ?? null,
       confirmed: confirmed.get(key)?.map(({ text }) => text) ?? [],
       ended: end?.time ?? null,
@@ -80,15 +80,15 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
     format: 'record/1',
     summaries,
     runs,
-    losses: [...listDistinctStatements(sorted, read('loss')), ...drops].sort((a, b) =>
+    losses: [...listDistinctMessages(sorted, read('loss')), ...drops].sort((a, b) =>
       compareText(a.time, b.time),
     ),
-    confirmations: listDistinctStatements(sorted, read('fenced')),
+    confirmations: listDistinctMessages(sorted, read('fenced')),
   };
 }
 
-/** Keeps the first occurrence of each message. */
-function listDistinctStatements(
+/** Returns each distinct message once for each host and recovery, with the time of its first occurrence. */
+function listDistinctMessages(
   sorted: readonly { readonly entry: Entry; readonly time: string }[],
   textOf: (entry: Entry) => string | null,
 ): readonly Statement[] {
@@ -98,13 +98,16 @@ function listDistinctStatements(
     if (text === null || text === '') continue;
     const key = `${entry.host} ${entry.plan} ${entry.incident} ${text}`;
     if (!first.has(key)) {
-      first.set(key, { time, host: entry.host, login: normalizeLogin(entry.login), text });
+      first.set(key, { time, host: entry.host, login: parseLoginUid(entry.login), text });
     }
   }
   return [...first.values()];
 }
 
-/** Computes when a run began from its duration, because its first log line comes only after the preflight checks. */
+/**
+ * Computes when a script run began, from the run's duration. The time of its first log line would be too late, because
+ * that line is written only after the preflight checks.
+ */
 function findStartTime(
   first: string,
   last: string | undefined,
@@ -125,11 +128,12 @@ function convertToUtc(time: string): string {
   return date.toISOString().replace('.000Z', 'Z');
 }
 
-function normalizeLogin(login: string): string | null {
+/** Returns a login UID, or null if there is none. Linux reports a missing login UID as 4294967295. */
+function parseLoginUid(login: string): string | null {
   return login === '' || login === '4294967295' ? null : login;
 }
 
-/** Backups and rehearsals share the log, but are not part of an incident. */
+/** Whether a script run is a backup or a rehearsal. These write to the same log, but are not part of an incident. */
 const isRoutineMaintenance = (run: Run) =>
   ['snapshot', 'rehearse', 'install-timer'].includes(getScriptAction(run));
 
@@ -150,7 +154,7 @@ export function formatTimeline({
   const lines = [
     '# Recovery timeline',
     '',
-    ...summaries.flatMap((summary) => formatSummary(summary, summaries.length > 1)),
+    ...summaries.flatMap((summary) => formatRecoverySummary(summary, summaries.length > 1)),
     '## Runs',
     '',
     ...plans.map((plan) => `- Plan ${plan}`),
@@ -170,9 +174,9 @@ export function formatTimeline({
         run.host,
         run.user ?? '-',
         run.script,
-        formatResult(run),
-        parseFormatVersion(run.seconds),
-        parseFormatVersion(run.changes),
+        formatRunResult(run),
+        formatNumberOrDash(run.seconds),
+        formatNumberOrDash(run.changes),
         run.arguments.join(' '),
       ]),
     ),
@@ -185,7 +189,10 @@ export function formatTimeline({
   return `${lines.join('\n')}\n`;
 }
 
-function formatSummary({ plan, incident, began, events, verdict }: Summary, isOneOfMany: boolean) {
+function formatRecoverySummary(
+  { plan, incident, began, events, verdict }: Summary,
+  isOneOfMany: boolean,
+) {
   const hasQuorum = events.some(({ kind }) => kind === 'quorum');
   const absent = Object.entries({
     promotion: 'promotion',
@@ -253,13 +260,13 @@ function countSessions(runs: readonly Run[]): number {
   return runs.filter(({ host }, at) => runs[at - 1]?.host !== host).length;
 }
 
-function formatResult({ status, step }: Run): string {
+function formatRunResult({ status, step }: Run): string {
   const words = describeStatus(status);
   if (status === null || status === 0) return words;
   return `${words} (exit status ${status}${step ? ` in step ${step}` : ''})`;
 }
 
-function parseFormatVersion(value: number | null): string {
+function formatNumberOrDash(value: number | null): string {
   return value === null ? '-' : String(value);
 }
 

@@ -47,7 +47,7 @@ const meant: readonly (readonly [RegExp, string])[] = [
   [/\u2026/u, '...'],
 ];
 
-/** A character in words, such as `a non-breaking space (U+00A0)`. */
+/** Names a character in words, such as `a non-breaking space (U+00A0)`. */
 export function describeCharacter(character: string): string {
   const code = character.codePointAt(0) ?? 0;
   const number = `U+${code.toString(16).toUpperCase().padStart(4, '0')}`;
@@ -57,7 +57,10 @@ export function describeCharacter(character: string): string {
   return `${article} ${name}${glyph} (${number})`;
 }
 
-/** Returns the ASCII text that a lookalike character, such as a typographic quote, probably stands for, or null. */
+/**
+ * Returns the ASCII text that a lookalike character, such as a typographic quote, probably stands for. Returns null if
+ * there is no such text.
+ */
 export function toAsciiLookalike(character: string): string | null {
   const [, found] = meant.find(([pattern]) => pattern.test(character)) ?? [];
   if (found !== undefined) return found;
@@ -78,7 +81,7 @@ const hidden = new RegExp(hiddenSource, 'u');
 const everyHidden = new RegExp(hiddenSource, 'gu');
 
 /**
- * Replaces invisible characters with escapes such as `\u{a0}`. This also stops control sequences reaching a terminal.
+ * Replaces invisible characters with escapes such as `\u{a0}`. This also keeps control sequences away from a terminal.
  */
 export function escapeInvisible(text: string): string {
   return text.replace(everyHidden, (character) => {

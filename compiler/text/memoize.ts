@@ -1,5 +1,5 @@
-// Caches the results of a function that takes a string. This pays off because a bundle's scripts share most of their
-// text.
+// Caches the results of a function that takes a string. This saves much time, because a bundle's scripts have most of
+// their text in common.
 
 export function memoize<T>(compute: (text: string) => T): (text: string) => T {
   const cache = new Map<string, T>();

@@ -4,7 +4,8 @@
 const inUrl = /(:\/\/[^\s"/:@[]{0,256}:)(?!\d+\\?\/)[^\s"]{1,1024}@/gu;
 
 /**
- * Matches `USER:PASSWORD@HOST:PATH`. Use it only on backup destinations, because IMAGE:TAG@sha256:DIGEST matches too.
+ * Matches `USER:PASSWORD@HOST:PATH`. Use it only on backup destinations, because it would also match an image reference
+ * such as IMAGE:TAG@sha256:DIGEST.
  */
 const beforeHost = /^([^/:@[]+:)[^/]+@(?=[^/:@]+:)/u;
 

@@ -9,7 +9,7 @@ interface Elf {
   readonly needed: readonly string[];
 }
 
-/** ELF machine numbers. */
+/** Maps each supported value of the ELF header's machine field to its CPU architecture. */
 const machines: ReadonlyMap<number, Architecture> = new Map([
   [62, 'amd64'],
   [183, 'arm64'],
@@ -20,11 +20,11 @@ const dynamic = 2;
 const interpreter = 3;
 const neededTag = 1;
 const stringTable = 5;
-/** Sanity limits for corrupt headers. */
+/** Upper limits on what is read, in case the ELF headers are corrupt. */
 const mostHeaders = 512;
 const mostEntries = 4096;
 
-/** A part of the file that the loader maps. All numbers count bytes. */
+/** A part of an ELF file that the loader maps into memory. All positions and sizes are in bytes. */
 interface Segment {
   readonly type: number;
   readonly offset: number;
@@ -111,7 +111,7 @@ function toFileOffset(address: number, segments: readonly Segment[]): number | n
   return segment === undefined ? null : segment.offset + address - segment.address;
 }
 
-/** Reads a bounded C string, replacing unprintable bytes with `?`. */
+/** Reads a NUL-terminated string of limited length, and replaces unprintable bytes with `?`. */
 function readCString(bytes: Buffer, at: number, most: number): string {
   const part = bytes.subarray(at, Math.min(at + Math.min(most, 255), bytes.length));
   const end = part.indexOf(0);

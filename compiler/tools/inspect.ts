@@ -28,14 +28,14 @@ export type Inspected = Result<{ tools: readonly FoundTool[]; diagnostics: reado
 
 /** The largest accepted tool. For comparison, an etcd binary is about 30 MB. */
 const maxToolBytes = 256 * 1024 * 1024;
-/** Search limits, in case the wrong directory was given. */
+/** Limits on the search for tools, in case --tools names a large, unrelated directory by mistake. */
 const maxDepth = 4;
 const maxEntries = 10_000;
 
 /** Matches a tool's file name, including the names of jq's releases, such as `jq-linux-amd64` and `jq-linux64`. */
 const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
-/** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
+/** Finds and checks the tools in a directory. Symbolic links are not followed, and other files are ignored. */
 export async function inspectTools(directory: string): Promise<Inspected> {
   const listed = findToolFiles(directory);
   if (!listed.ok) return listed;
@@ -45,7 +45,7 @@ export async function inspectTools(directory: string): Promise<Inspected> {
   const found = results.flatMap((each) => (each.ok ? [each.tool] : []));
   const diagnostics = [
     ...results.flatMap((each) => each.diagnostics),
-    ...checkDuplicates(found),
+    ...checkForConflictingBinaries(found),
     ...(results.every(({ ok }) => ok) ? checkEtcdToolsComplete(directory, found) : []),
   ];
   if (hasErrors(diagnostics)) return fail(...diagnostics);
@@ -77,8 +77,8 @@ export function* readToolFiles(tools: readonly FoundTool[]): Generator<ToolFile>
 }
 
 /**
- * Finds the tools that a plan.json lists, and verifies their checksums. They are in tools/ next to plan.json or, in a
- * bundle of an earlier release, one level up.
+ * Finds the tools that a plan.json lists, and verifies their checksums. The directory tools/ is next to plan.json. In a
+ * bundle of an earlier release, it is one level higher.
  */
 export function findPlannedTools(folder: string, tools: readonly BundledTool[]): Inspected {
   const results = tools.map((tool): Result<{ tool: FoundTool }> => {
@@ -182,8 +182,8 @@ async function inspectBinary(
   return { ok: true, diagnostics: needed.length > 0 ? [warning] : [], tool };
 }
 
-/** Reports different binaries for the same tool and architecture. */
-function checkDuplicates(found: readonly FoundTool[]): readonly Diagnostic[] {
+/** Reports an error if two different binaries are the same tool for the same architecture. */
+function checkForConflictingBinaries(found: readonly FoundTool[]): readonly Diagnostic[] {
   const first = new Map<string, FoundTool>();
   return found.flatMap((tool) => {
     const other = first.get(toolPath(tool)) ?? tool;
@@ -194,7 +194,7 @@ function checkDuplicates(found: readonly FoundTool[]): readonly Diagnostic[] {
   });
 }
 
-/** Each architecture needs all three etcd tools. */
+/** Checks that etcd, etcdctl and etcdutl are all present for each architecture. */
 function checkEtcdToolsComplete(
   directory: string,
   found: readonly FoundTool[],

@@ -14,7 +14,8 @@ export type Architecture = (typeof architectures)[number];
 
 const bundledTool = z.strictObject({
   /**
-   * A plan.json of format plan/6 or older may list pgEdge ACE, so `ace` is accepted, although no script uses it now.
+   * The tool's name. `ace` (pgEdge ACE) is accepted because a plan.json of format plan/6 or older may list it. No
+   * current script uses that tool.
    */
   name: z.enum([...toolNames, 'ace']),
   architecture: z.enum(architectures),

@@ -1,4 +1,4 @@
-// Determines a tool's version by running it or, failing that, from its embedded metadata.
+// Determines a tool's version by running the tool. If the tool cannot run here, the version is read from its binary.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { failBecause, type Reason, type Result } from '../diagnostics/result.ts'
 import { runProcess } from '../io/process.ts';
 import type { Architecture, ToolName } from './tool.ts';
 
-/** `ran` is false if the version was read from the binary. */
+/** A tool's version. The field `ran` is false if the version was read from the binary without running the tool. */
 type FoundVersion = Result<{ version: string; ran: boolean }, Reason>;
 
 /** How long a tool may take to print its version. */
@@ -47,7 +47,7 @@ export async function detectVersion(
     : { ok: true, version, ran: false };
 }
 
-/** Runs a tool to get its version. A temporary copy of the inspected binary is run, with no environment or input. */
+/** Runs a tool to get its version. Runs a temporary copy of the checked binary, with no environment and no input. */
 async function runVersionCommand(name: ToolName, bytes: Buffer): Promise<FoundVersion> {
   const { argument, answer } = versionCommands[name];
   const folder = mkdtempSync(join(tmpdir(), 'plan-tool-'));
@@ -84,7 +84,7 @@ export function readEmbeddedVersion(name: ToolName, bytes: Buffer): string | nul
   return found.size === 1 ? ([...found][0] ?? null) : null;
 }
 
-/** Requires etcd 3.6, jq 1.6 or newer, and age 1.0 or newer. */
+/** Whether a tool's version is supported: etcd 3.6, jq 1.6 or newer, or age 1.0 or newer. */
 export function isSupportedVersion(name: ToolName, version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   if (name === 'age') return major >= 1;

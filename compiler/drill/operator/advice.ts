@@ -1,6 +1,6 @@
-// How the scripted operator reacts to the scripts' output in a simulated cluster. Injected faults cause errors here
-// that the tests on real clusters never see. The operator follows the printed advice. Its only other knowledge is which
-// machines are permanently lost.
+// How the scripted operator, which stands in for a person, reacts to the scripts' output in a simulated cluster. The
+// simulation injects faults, so it causes errors that the tests on real clusters never see. The operator follows the
+// printed advice. Apart from that advice, it knows only which machines are permanently lost.
 
 import type { Incident } from '../incident.ts';
 import { Finding } from '../invariants.ts';
@@ -23,7 +23,7 @@ export interface Notes {
   /** The backup that was copied off the first host before the incident. */
   readonly backup: string;
   recoveryHost: string;
-  /** The value to pass as --moved on the other hosts, as recover.sh has printed it. */
+  /** The value of --moved that recover.sh has printed. The operator passes it on the other hosts. */
   moved?: string;
   /** The last unreachable client host on which the operator ran recover.sh. */
   triedClient?: string;
@@ -51,7 +51,7 @@ function runScriptThenRetry({ step }: Context, script: string): readonly Step[] 
   return script === step.script ? [step] : [{ host: step.host, script, options: [] }, step];
 }
 
-function typeCommand({ step }: Context, typed: string): void {
+function runOnCurrentHost({ step }: Context, typed: string): void {
   runOnHost(
     step.host,
     `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`,
@@ -66,6 +66,7 @@ function getHostOutcome({ notes }: Pick<Context, 'notes'>, host: string) {
   return notes.incident.hosts.find(({ id }) => id === host)?.outcome;
 }
 
+/** Whether a host's data is lost for good: the host is retired, or is a new machine that has not joined yet. */
 export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): boolean {
   const { incident, recoveryHost } = situation.notes;
   const wasRolledBack = host === incident.firstHost && host !== recoveryHost;
@@ -78,6 +79,7 @@ export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): bo
 export const hasDamagedData = (host: string): boolean =>
   readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`).includes('corrupted');
 
+/** Returns a run of recover.sh that replaces or retires hosts. Throws if it would needlessly remove an intact host. */
 function createRemovalStep(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
   const intact = hosts.find((host) => !hasLostDisk(situation, host));
   if (intact !== undefined && situation.notes.incident.rejoin !== 'guide') {
@@ -101,13 +103,14 @@ function continueOnHost(situation: Context, host: string, printed = createRecove
   if (named === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
   }
-  return acceptRemovalStep(situation, createRecoverStep(situation.notes.recoveryHost, named));
+  return checkRemovalStep(situation, createRecoverStep(situation.notes.recoveryHost, named));
 }
 
 /**
- * Accepts a printed command that replaces or retires hosts. Throws if the command needlessly removes an intact host.
+ * Checks a command that a script has printed for replacing or retiring hosts, before the operator runs it. Throws if
+ * the command needlessly removes an intact host.
  */
-function acceptRemovalStep(situation: Context, step: Step): Step {
+function checkRemovalStep(situation: Context, step: Step): Step {
   const hosts = step.options.filter((_, at) =>
     /^--re(place|tire)$/u.test(step.options[at - 1] ?? ''),
   );
@@ -121,7 +124,8 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /then add --fenced (\S+)/u,
     (situation, hosts) => {
-      // Keep the current host on. If --fenced names this host, it means the old machine that this one has replaced.
+      // Do not power off the host that the operator is on. If --fenced names this host, the name refers to the old
+      // machine that has been replaced.
       for (const host of hosts.split(',')) if (host !== situation.step.host) powerOff(host);
       return retryWithOption(situation, '--fenced', hosts);
     },
@@ -207,7 +211,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
       const { step, notes, output } = situation;
       if (hasDamagedData(step.host) && output.includes('If the data here is damaged, add --from'))
         return retryWithOption(situation, '--from', notes.backup);
-      typeCommand(situation, typed);
+      runOnCurrentHost(situation, typed);
       return 'quorum returned';
     },
   ],
@@ -224,7 +228,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /Fix: (?:start it if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
     (situation, typed) => {
-      typeCommand(situation, typed);
+      runOnCurrentHost(situation, typed);
       return waitAndRetry();
     },
   ],
@@ -302,7 +306,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, typed) => {
       const isManager = ({ id }: { id: string }) =>
         readHost(id, 'power') === 'on' && readHost(id, 'swarm') === 'manager';
-      if (!situation.notes.incident.hosts.some(isManager)) typeCommand(situation, typed);
+      if (!situation.notes.incident.hosts.some(isManager)) runOnCurrentHost(situation, typed);
       return waitAndRetry();
     },
   ],
@@ -325,7 +329,7 @@ export function listRules(notes: Notes): readonly Rule[] {
     const context = { ...situation, notes };
     const gone = getOption(step, '--replace') ?? getOption(step, '--retire');
     if (gone === undefined) return [continueOnHost(context, step.host, step)];
-    return [acceptRemovalStep(context, step), situation.step];
+    return [checkRemovalStep(context, step), situation.step];
   });
   return [
     noteMoves,
@@ -340,15 +344,15 @@ export function listRules(notes: Notes): readonly Rule[] {
 }
 
 /**
- * Whether the script ended by naming the next step instead of an error. The exit status alone cannot tell, because
- * recover.sh also exits nonzero when another host is next.
+ * Whether the script ended by naming the next step, and not with an error. The exit status alone does not show this,
+ * because recover.sh also exits nonzero when the recovery continues on another host.
  */
 const endsWithNextStep = ({ status, output }: Situation): boolean =>
   status === 0 || (!output.includes('ERROR: ') && getClosingLine(output).startsWith('Next: '));
 
 /**
- * Returns to the steps that the operator has postponed, before going to the next host. Advice to replace, retire or
- * join a host takes priority over those steps.
+ * Makes the operator finish its postponed steps before it goes to the next host. However, advice to replace, retire or
+ * join a host is followed first.
  */
 const resumePostponedSteps: Rule = ({ later, output }) => {
   const isUrgent = /run: bash recover\.sh --(replace|retire|join) /u.test(getClosingLine(output));

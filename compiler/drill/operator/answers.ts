@@ -51,7 +51,7 @@ export function createAnswers(notes: Notes, host: string): Answers {
 
 /**
  * Looks for a prompt at the end of the output. Returns a function that produces the answer, or undefined if there is no
- * prompt. The caller decides when to call that function, because answering may power off simulated hosts.
+ * prompt. The answer is not produced at once, because answering may power off simulated hosts.
  */
 export function findAnswer(answers: Answers, screen: string): (() => string) | undefined {
   for (const [name, pattern] of questions) {

@@ -1,6 +1,10 @@
-// Parses the output of recover.sh when it asks which of a database node's diverged instances should be the primary.
+// Parses the choices that recover.sh offers when a database node's instances have diverged, and one of them must become
+// the primary.
 
-/** Returns the instances on offer for a node such as `app:n1`. The instance with the most unique commits is first. */
+/**
+ * Returns the instances that could become the primary of a node such as `app:n1`. The first instance has the most
+ * commits that the others lack.
+ */
 export function parsePrimaryCandidates(output: string, scope: string) {
   const screens = output.split(`${scope} stays read-only until you choose its primary`).slice(1);
   const [screen = ''] = screens.at(-1)?.split('that you do not keep') ?? [];

@@ -35,15 +35,15 @@ export type Rule = (situation: Situation) => Reaction | undefined | Promise<Reac
 export interface Adapter {
   readonly run: (step: Step) => Run | Promise<Run>;
   /**
-   * How to react to each kind of expected advice. The first rule that reacts is used. Advice that matches no rule fails
-   * the test.
+   * The operator's reactions to the advice that the scripts may print. The first rule that reacts is used. If no rule
+   * reacts, the test fails.
    */
   readonly rules: readonly Rule[];
   readonly maxCommands: number;
   readonly stopsBefore?: ((step: Step) => boolean) | undefined;
 }
 
-/** Runs the first step, and then follows the scripts' advice until the recovery ends. */
+/** Plays the operator: runs the step `first`, and then follows the scripts' advice until the recovery ends. */
 export async function operate(adapter: Adapter, first: Step): Promise<Ending> {
   let agenda: readonly Step[] = [first];
   let retries = 0;
@@ -74,7 +74,10 @@ async function chooseReaction(rules: readonly Rule[], situation: Situation): Pro
   throw new Error([title, ...output.trimEnd().split('\n').slice(-60)].join('\n'));
 }
 
-/** Throws unless `recover.sh --json` agrees that the recovery is finished. A database may still await a decision. */
+/**
+ * Throws unless `recover.sh --json` agrees that the recovery is finished. A database that only waits for its owner's
+ * decision does not prevent that.
+ */
 export async function confirmFinished(run: Adapter['run'], last: Step): Promise<void> {
   const { status, output } = await run(addOptions(last, '--json'));
   const json = /^\{$.*^\}$/msu.exec(output)?.[0] ?? '{}';
@@ -87,7 +90,7 @@ export async function confirmFinished(run: Adapter['run'], last: Step): Promise<
   }
 }
 
-/** Describes a run of recover.sh on a host, without starting it. `options` has its options, separated by spaces. */
+/** Returns a step that runs recover.sh on a host. The argument `options` is a space-separated list of options. */
 export function createRecoverStep(host: string, options = ''): Step {
   return { host, script: 'recover.sh', options: options.split(' ').filter(Boolean) };
 }

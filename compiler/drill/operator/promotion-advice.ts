@@ -40,8 +40,8 @@ export function followPromotionAdvice(
   if (host !== undefined && named !== undefined)
     return [createRecoverStep(host, `--promote ${named}`), createRecoverStep(recoveryHost)];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
-  // If addresses have changed, waiting cannot help under `rejoin: guide`. An instance learns the new addresses only
-  // when its host is reattached, and that setting never reattaches a host.
+  // If addresses have changed and the inventory has `rejoin: guide`, waiting cannot help. An instance learns the new
+  // addresses only when its host is reattached, and with that setting no host is ever reattached.
   const isCutOff =
     isStuck && incident.rejoin === 'guide' && incident.hosts.some((one) => one.newAddress);
   if (

@@ -12,7 +12,7 @@ import {
 
 interface Destination {
   readonly step: Step;
-  /** The script that is due on the next host, with its --target option. Undefined if recover.sh has not named it. */
+  /** The script to run on the next host, with its --target option. Undefined if recover.sh has not named a script. */
   readonly due?: string | undefined;
 }
 
@@ -53,6 +53,7 @@ export function createNextHostRule(travel: Travel): Rule {
 export const findMissingHost = (output: string): string | undefined =>
   /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
 
+/** Returns a rule for a host that has not rejoined the cluster: go to that host, and run recover.sh there. */
 export function createMissingHostRule(travel: Travel): Rule {
   return (situation) => {
     const host = findMissingHost(situation.output);
@@ -67,8 +68,8 @@ export const waitLonger: Rule = ({ step, output }) => {
 };
 
 /**
- * Returns a rule that supplies the Swarm's join token when a script asks for it. The function `copy` must copy the
- * token from a manager to the host, and return the path of the copy.
+ * Returns a rule that supplies the Swarm's join token when a script asks for it. The callback `copy` must fetch the
+ * token from a Swarm manager, save it in a file on the host, and return the file's path.
  */
 export function createJoinTokenRule(
   copy: (manager: string, host: string) => Promise<string>,

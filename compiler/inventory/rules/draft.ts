@@ -1,4 +1,5 @@
-// Defines Draft, the valid parts of an inventory that may have errors. Also has helpers for the rules that check it.
+// Defines the type Draft, which has only the valid fields of an inventory. The validation rules work on a Draft, so
+// that they can run even if the inventory has errors. This file also has helpers for those rules.
 
 import { chooseRecoveryHost, hasHostStates, type Voter } from '../../cluster/quorum.ts';
 import type { PlacedHost } from '../../cluster/zones.ts';
@@ -57,7 +58,7 @@ export function listUnknownLostNames({ hosts, lost }: Draft): readonly string[] 
   return [...new Set(lost)].filter((name) => name !== '' && !known.has(name));
 }
 
-/** Pairs each duplicate with the first host that has the same key. */
+/** Finds the hosts that have the same key as an earlier host, and returns each together with the first such host. */
 export function findDuplicates(
   hosts: readonly DraftHost[],
   keyOf: (host: DraftHost) => string | undefined,
@@ -80,6 +81,7 @@ export function listVoters(draft: Draft): readonly Voter[] | null {
   return voters.length === draft.hosts.length ? voters : null;
 }
 
+/** Whether the inventory declares the states of its hosts. Also true if invalid fields make that impossible to tell. */
 function mayHaveHostStates(draft: Draft): boolean {
   const voters = listVoters(draft);
   return voters === null || hasHostStates({ hosts: voters });
@@ -107,7 +109,8 @@ export function listPossibleRecoveryHosts(draft: Draft): readonly DraftHost[] {
 }
 
 /**
- * Lists the host IDs for an error message. No closest match is suggested: a wrong guess could remove a healthy host.
+ * Lists the host ids for an error about an unknown host. The error does not suggest the closest id, because a wrong
+ * guess could make the user remove a healthy host.
  */
 export function listHostIds({ hosts }: Draft): string {
   const ids = hosts.flatMap(({ id }) => id ?? []);

@@ -16,7 +16,7 @@ import {
 export const identityRules: readonly Rule[] = [
   checkUniqueIds,
   checkUniqueMachineIds,
-  checkLostOption,
+  checkNamesInLostOption,
 ];
 
 function checkUniqueIds(draft: Draft, report: Reporter): readonly Diagnostic[] {
@@ -46,8 +46,9 @@ function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnos
     );
 }
 
-function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
-  // Skip this check if any host's ID or zone is invalid. --lost may name that host or zone, which is already reported.
+function checkNamesInLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  // Skip this check if any host has an invalid id or zone. That error is already reported, and --lost may refer to the
+  // invalid name.
   if (draft.hosts.some(({ id, zone }) => id === undefined || zone === undefined)) return [];
   if (draft.lost.includes('')) {
     return [

@@ -88,6 +88,7 @@ interface Machine {
   readonly around: Map<string, DraftHost>;
 }
 
+/** Checks that a host's ports and data directory do not clash with those of other hosts at the same address. */
 function checkSharedMachine(
   machine: Machine,
   host: DraftHost,
@@ -167,7 +168,7 @@ function checkDistinctPorts(draft: Draft, report: Reporter): readonly Diagnostic
   });
 }
 
-/** Each address must identify one machine to the other hosts. */
+/** Rejects addresses that other hosts cannot use to reach one machine, such as loopback and multicast addresses. */
 function checkAddressRanges(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return draft.hosts.flatMap((host) =>
     (host.addresses ?? []).flatMap((address, i) => {

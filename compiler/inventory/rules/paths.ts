@@ -3,7 +3,7 @@
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import type { Path } from '../json.ts';
 import {
-  findSystemDirectory,
+  findConflictingSystemDirectory,
   findSystemDirectoryWithin,
   findVirtualFilesystem,
   isInside,
@@ -19,16 +19,16 @@ import {
 
 export const pathRules: readonly Rule[] = [
   checkDataDirectories,
-  checkPathsOnDisk,
+  rejectVirtualFilesystemPaths,
   checkPathsSurviveRecovery,
   checkPathsAreFiles,
-  checkTrailingSpaces,
+  checkPathsForTrailingSpaces,
 ];
 
 /** A data directory must not be or contain a system directory. */
 function checkDataDirectories(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return draft.hosts.flatMap((host) => {
-    const found = findSystemDirectory(host.dataDirectory ?? '/none');
+    const found = findConflictingSystemDirectory(host.dataDirectory ?? '/none');
     const directory = host.dataDirectory;
     if (found === null || directory === undefined) return [];
     const how = isInside(directory, found) ? 'is in' : 'contains';
@@ -79,7 +79,7 @@ function listRecoveryHostPaths({ swarm, recovery }: Pick<Draft, 'swarm' | 'recov
   ] as const;
 }
 
-function checkPathsOnDisk(draft: Draft, report: Reporter): readonly Diagnostic[] {
+function rejectVirtualFilesystemPaths(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return listFilePaths(draft).flatMap(([path, value]) => {
     const found = findVirtualFilesystem(value);
     if (found === null) return [];
@@ -93,7 +93,10 @@ function checkPathsOnDisk(draft: Draft, report: Reporter): readonly Diagnostic[]
   });
 }
 
-/** Rejects a configured path inside a directory that a recovery renames. INV040 covers a snapshot in etcd/. */
+/**
+ * Rejects a configured path inside a directory that a recovery renames. A snapshot inside etcd/ has its own diagnostic,
+ * INV040.
+ */
 function checkPathsSurviveRecovery(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const here = new Set(listRecoveryHostPaths(draft).map(([path]) => path.join('.')));
   const starts = listPossibleRecoveryHosts(draft);
@@ -143,7 +146,7 @@ function checkPathsAreFiles(draft: Draft, report: Reporter): readonly Diagnostic
     });
 }
 
-function checkTrailingSpaces(draft: Draft, report: Reporter): readonly Diagnostic[] {
+function checkPathsForTrailingSpaces(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const dataDirectories = draft.hosts.map(
     ({ index, dataDirectory = '' }) => [['hosts', index, 'dataDirectory'], dataDirectory] as const,
   );

@@ -31,11 +31,11 @@ function checkRecoveryHost(draft: Draft, report: Reporter): readonly Diagnostic[
       }),
     ];
   }
-  const client = host.mode === 'client' ? [reportClientRecoveryHost(host, path, report)] : [];
+  const client = host.mode === 'client' ? [rejectClientAsRecoveryHost(host, path, report)] : [];
   return [...client, ...checkRecoveryHostState(draft, host, path, report)];
 }
 
-function reportClientRecoveryHost(host: DraftHost, path: Path, report: Reporter): Diagnostic {
+function rejectClientAsRecoveryHost(host: DraftHost, path: Path, report: Reporter): Diagnostic {
   return report('INV031', path, {
     what: `recovery host ${formatHostName(host)} is a client host`,
     why: 'Only a server host runs etcd and has its certificates.',
@@ -95,6 +95,7 @@ function checkServerCount(draft: Draft, report: Reporter): readonly Diagnostic[]
   ];
 }
 
+/** Returns advice if the number of servers is even, or is more than seven. */
 function adviseOnServerCount(servers: number, report: Reporter): readonly Diagnostic[] {
   const quorum = Math.floor(servers / 2) + 1;
   const spare = servers - quorum;

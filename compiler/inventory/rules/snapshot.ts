@@ -17,12 +17,13 @@ export const snapshotRules: readonly Rule[] = [
   checkSnapshotSource,
   checkNewMachineInputs,
   checkSnapshotLocation,
-  checkBackupTargets,
-  checkBackupUrls,
+  checkForLocalBackupTargets,
+  checkForUrlBackupTargets,
   checkBackupEncryption,
   rejectExampleBackupKey,
 ];
 
+/** Checks that the settings `source`, `path` and `sha256` of recovery.snapshot fit together. */
 function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const { source, path, sha256 } = draft.recovery.snapshot ?? {};
   const at = (key: string) => ['recovery', 'snapshot', key];
@@ -64,7 +65,7 @@ function checkSnapshotSource(draft: Draft, report: Reporter): readonly Diagnosti
 function checkNewMachineInputs(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const host = findRecoveryHost(draft);
   if (host === null || host.state !== 'replaced') return [];
-  // If another server is alive, this is the wrong recovery host, which another rule reports.
+  // If another server is alive, a new machine is the wrong recovery host. Another rule reports that mistake.
   if (draft.hosts.some(({ mode, state }) => mode === 'server' && state === 'alive')) return [];
   const { source, path } = draft.recovery.snapshot ?? {};
   const found: Diagnostic[] = [];
@@ -91,7 +92,7 @@ function checkNewMachineInputs(draft: Draft, report: Reporter): readonly Diagnos
   return found;
 }
 
-/** The snapshot must be outside the directory that the restore renames. */
+/** Rejects a snapshot file inside the directory that the restore renames. */
 function checkSnapshotLocation(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const path = draft.recovery.snapshot?.path;
   if (typeof path !== 'string') return [];
@@ -127,7 +128,7 @@ function isLocalTarget({ hosts }: Draft, target: string): boolean {
   return getBackupTargetHost(target) === null;
 }
 
-function checkBackupTargets(draft: Draft, report: Reporter): readonly Diagnostic[] {
+function checkForLocalBackupTargets(draft: Draft, report: Reporter): readonly Diagnostic[] {
   return (['rsync', 'rclone'] as const).flatMap((tool) => {
     const target = draft.before[tool];
     if (typeof target !== 'string' || !isLocalTarget(draft, target)) return [];
@@ -139,7 +140,7 @@ function checkBackupTargets(draft: Draft, report: Reporter): readonly Diagnostic
   });
 }
 
-function checkBackupUrls({ before }: Draft, report: Reporter): readonly Diagnostic[] {
+function checkForUrlBackupTargets({ before }: Draft, report: Reporter): readonly Diagnostic[] {
   return (['rsync', 'rclone'] as const).flatMap((tool) => {
     const [, scheme] = /^([a-z][a-z0-9+]*):\/\//iu.exec(before[tool] ?? '') ?? [];
     if (scheme === undefined || (tool === 'rsync' && scheme.toLowerCase() === 'rsync')) return [];
@@ -154,8 +155,8 @@ function checkBackupUrls({ before }: Draft, report: Reporter): readonly Diagnost
 }
 
 /**
- * Rejects off-host backups without an encryption key, unless allowUnencrypted is set. An empty list of recipients is
- * the default, so it does not show that the user wants unencrypted copies.
+ * Rejects off-host backups without an encryption key, unless allowUnencrypted is set. An empty `recipients` list does
+ * not count as consent to unencrypted copies, because that list is empty by default.
  */
 function checkBackupEncryption(draft: Draft, report: Reporter): readonly Diagnostic[] {
   const { before } = draft;

@@ -36,8 +36,8 @@ function checkZoneRisks(draft: Draft, report: Reporter): readonly Diagnostic[] {
   );
   const { rsync, rclone } = draft.before;
   if (hosts.length < draft.hosts.length || rsync === undefined || rclone === undefined) return [];
-  // During an incident, advice on the placement in zones would distract. A missing zone is still reported, because it
-  // changes which hosts --lost selects.
+  // During an incident, skip advice on how hosts are spread over zones, because it would distract. A host without a
+  // zone is still reported, because `--lost ZONE` would miss that host.
   const isIncident = assessQuorum({ hosts }).verdict === 'lost';
   return listZoneRisks({ hosts, before: { rsync, rclone } }, draft.recovery.acceptZoneLoss)
     .filter(({ code }) => !isIncident || code === 'INV068')
